@@ -12,6 +12,7 @@ mod fitness;
 pub mod refresh;
 pub mod search;
 mod shared;
+pub mod statements;
 pub(crate) mod storage;
 pub mod sync;
 pub(crate) mod transfer;

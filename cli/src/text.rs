@@ -155,6 +155,17 @@ pub(crate) fn timeout(text: &str) -> Result<Duration, String> {
     text.parse().map(Duration::from_secs).or_else(|_| duration(text))
 }
 
+/// Formats a feed's counts, such as `5 of 90 statements (no_versions 3, undetermined 2)`.
+pub(crate) fn skipped_statements(
+    total: u64,
+    by_reason: &std::collections::BTreeMap<String, u64>,
+) -> String {
+    let skipped: u64 = by_reason.values().sum();
+    let reasons: Vec<String> =
+        by_reason.iter().map(|(reason, count)| format!("{reason} {count}")).collect();
+    format!("{skipped} of {} ({})", count_u64(total, "statement"), reasons.join(", "))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -117,6 +117,10 @@ fn package(driver: &str, scope: &Scope, place: &str, package: &Package, out: &mu
         );
         return;
     }
+    if package.secfixes.is_empty() {
+        out.omit(crate::skips::NO_VERSIONS);
+    }
+
     let mut statements: BTreeMap<String, Statement> = BTreeMap::new();
     for (version, items) in &package.secfixes {
         let place = format!("{place} ({})", package.name);
@@ -134,7 +138,7 @@ fn package(driver: &str, scope: &Scope, place: &str, package: &Package, out: &mu
                 match version.as_str() {
                     "0" => {}
                     NO_FIX => statement.is_open = true,
-                    version => statement.fixed.push(version.to_owned()),
+                    version => statement.fixed.push(corrected_version(version)),
                 }
                 statement.aliases.extend(aliases.iter().cloned());
             }
@@ -142,6 +146,16 @@ fn package(driver: &str, scope: &Scope, place: &str, package: &Package, out: &mu
     }
     for (id, statement) in statements {
         out.advisory(advisory(driver, scope, &package.name, id, statement));
+    }
+}
+
+/// Corrects a mistyped revision: `0.8.21.r2`, `1.18.-r2` or `2.41-57`.
+fn corrected_version(version: &str) -> String {
+    let head = version.trim_end_matches(|c: char| c.is_ascii_digit());
+    let revision = &version[head.len()..];
+    match [".-r", ".r", "-"].iter().find_map(|separator| head.strip_suffix(separator)) {
+        Some(upstream) if !revision.is_empty() => format!("{upstream}-r{revision}"),
+        Some(_) | None => version.to_owned(),
     }
 }
 
@@ -160,7 +174,9 @@ fn ids(item: &str) -> (Vec<String>, Vec<String>) {
         let joined = if word.eq_ignore_ascii_case("CVE") {
             format!("CVE-{}", words.next().unwrap_or_default())
         } else if word.to_ascii_uppercase().starts_with("CVE-") {
-            word.to_ascii_uppercase()
+            // Drops a suffix, as in `CVE-2017-8073.patch`.
+            let parts: Vec<&str> = word.split(['-', '.']).take(3).collect();
+            parts.join("-").to_ascii_uppercase()
         } else {
             word.to_owned()
         };

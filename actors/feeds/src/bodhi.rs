@@ -80,7 +80,8 @@ pub(crate) fn parse(
             let update: Result<Update, _> = json::part(raw);
             let read = update.map_err(|error| error.to_string()).and_then(|u| advisory(driver, u));
             match read {
-                Ok(advisory) => advisory.into_iter().for_each(|advisory| out.advisory(advisory)),
+                Ok(Some(advisory)) => out.advisory(advisory),
+                Ok(None) => out.omit(crate::skips::OTHER_PRODUCT),
                 Err(message) => {
                     out.skip("bodhi_update_unusable", &format!("{name} update {index}"), message);
                 }

@@ -10,11 +10,10 @@ pub(crate) mod advisories;
 use crate::json::{self, null_default};
 use crate::parse::{Output, ParseError, ReadSeek};
 use crate::{limits, record, severity, text};
-use kedge_artifact::advisory::{Advisory, Affected, FixState, Level, Severity};
-use kedge_artifact::problem::Problem;
+use kedge_artifact::advisory::{Advisory, Affected, FixState, Level};
 use serde::Deserialize;
 use serde_json::value::RawValue;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 /// Releases by codename (<https://wiki.debian.org/DebianReleases>).
 const RELEASES: [(&str, &str); 15] = [
@@ -35,9 +34,11 @@ const RELEASES: [(&str, &str); 15] = [
     ("sid", "sid"),
 ];
 
-/// Returns the release number for `codename`.
-fn release(codename: &str) -> Option<&'static str> {
-    RELEASES.iter().find(|(name, _)| *name == codename).map(|(_, release)| *release)
+/// Returns the release number for `codename`. A newer release is stored under its codename, which
+/// matching also tries.
+fn release(codename: &str) -> Option<&str> {
+    let known = RELEASES.iter().find(|(name, _)| *name == codename);
+    known.map(|(_, release)| *release).or(record::is_release(codename).then_some(codename))
 }
 
 #[derive(Deserialize)]
@@ -65,30 +66,24 @@ pub(crate) fn parse(
     input: &mut dyn ReadSeek,
     out: &mut Output<'_>,
 ) -> Result<(), ParseError> {
-    let mut unknown: BTreeSet<String> = BTreeSet::new();
     json::each_entry(input, limits::STREAM_DOCUMENT_BYTES, &mut |package, raw| {
         if !text::is_word(package, limits::NAME_CHARS) {
             out.skip("debian_package_unusable", "", "a package name is empty or too long");
             return;
         }
-        let issues: BTreeMap<String, Box<RawValue>> = match json::part(raw) {
+        let issues: BTreeMap<String, &RawValue> = match json::part(raw) {
             Ok(issues) => issues,
             Err(error) => return out.skip("debian_package_unusable", package, error),
         };
         for (id, raw) in issues {
-            let place = format!("{package} {id}");
-            match issue(driver, package, &id, &raw, &mut unknown) {
-                Ok(Some(advisory)) => out.advisory(advisory),
-                Ok(None) => {}
-                Err(message) => out.skip("debian_issue_unusable", &place, message),
+            match issue(driver, package, &id, raw, out) {
+                Ok(records) => records.into_iter().for_each(|record| out.advisory(record)),
+                Err(message) => {
+                    out.skip("debian_issue_unusable", &format!("{package} {id}"), message);
+                }
             }
         }
-    })?;
-    for codename in unknown {
-        let message = "skipped the rows of an unknown release";
-        out.problems.push(Problem::degraded("debian_release_unknown", codename, message));
-    }
-    Ok(())
+    })
 }
 
 fn issue(
@@ -96,36 +91,38 @@ fn issue(
     package: &str,
     id: &str,
     raw: &RawValue,
-    unknown: &mut BTreeSet<String>,
-) -> Result<Option<Advisory>, String> {
+    out: &mut Output<'_>,
+) -> Result<Vec<Advisory>, String> {
     let issue: Issue = json::part(raw).map_err(|error| error.to_string())?;
     if !text::is_id(id) {
         return Err("invalid vulnerability ID".into());
     }
-    let mut affected = Vec::new();
-    let mut rating: Option<Severity> = None;
+    if issue.releases.is_empty() {
+        out.omit("no_release");
+    }
+
+    let mut rows = Vec::new();
     for (codename, state) in &issue.releases {
         let Some(release) = release(codename) else {
-            if unknown.len() < limits::PROBLEMS {
-                unknown.insert(text::line(codename, 40));
-            }
+            out.omit("unknown_release");
             continue;
         };
-        affected.extend(row(package, release, state)?);
-        let urgency = severity::word(&state.urgency, "debian");
-        if urgency.as_ref().map(|s| s.rank) > rating.as_ref().map(|s| s.rank) {
-            rating = urgency;
-        }
+        let Some(row) = row(package, release, state)? else {
+            out.omit("undetermined");
+            continue;
+        };
+
+        // The tracker marks every release that was never affected as "unimportant".
+        let urgency =
+            severity::word(&state.urgency, "debian").filter(|_| state.fixed_version != "0");
+        rows.push((Vec::from_iter(urgency), row));
     }
-    if affected.is_empty() {
-        return Ok(None);
-    }
+
     let url = format!("https://security-tracker.debian.org/tracker/{id}");
     let mut vulnerability = record::vulnerability(driver, id);
     vulnerability.details = text::truncate(&issue.description, limits::DETAILS_CHARS);
     vulnerability.references = record::link(&url);
-    vulnerability.severities = rating.into_iter().collect();
-    Ok(Some(Advisory { vulnerability, affected }))
+    Ok(record::split_by_rating(vulnerability, rows))
 }
 
 /// Returns the row for one release, or `None` if the status is undetermined.

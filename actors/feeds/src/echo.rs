@@ -35,7 +35,12 @@ pub(crate) fn parse(
             Ok(issues) => issues,
             Err(error) => return out.skip("echo_package_unusable", package, error),
         };
-        for (id, raw) in issues.iter().filter(|(id, _)| !id.starts_with("TEMP-")) {
+        for (id, raw) in &issues {
+            if id.starts_with("TEMP-") {
+                out.omit("temporary_id");
+                continue;
+            }
+
             let issue: Result<Issue, _> = json::part(raw);
             let read = issue.map_err(|error| error.to_string());
             match read.and_then(|issue| advisory(driver, &scope, package, id, &issue)) {

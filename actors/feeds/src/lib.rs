@@ -50,6 +50,7 @@ mod nvd;
 mod wordfence;
 
 pub mod published;
+pub mod skips;
 pub mod trusted_root;
 pub mod vex;
 
@@ -60,3 +61,4 @@ pub use names::normalize_package;
 pub use nvd::file::each_item as each_nvd_item;
 pub use parse::{Item, ParseError, ReadSeek, Report, parse, parse_changes};
 pub use source::{SOURCES, Source};
+pub use text::is_cve;

@@ -12,10 +12,10 @@ pub const ARCHIVE_RECORDS: usize = 2_000_000;
 
 /// Bytes of one record for distributions that list every build of every architecture. Red Hat's
 /// documents on Go and HTTP/2 vulnerabilities list thousands of images and reach 106 MB.
-pub const LARGE_RECORD_BYTES: u64 = 256 << 20;
+pub const LARGE_RECORD_BYTES: u64 = 512 << 20;
 
 /// Uncompressed bytes of such an archive. Ubuntu's two archives totaled 33 GiB in 2026.
-pub const LARGE_ARCHIVE_BYTES: u64 = 64 << 30;
+pub const LARGE_ARCHIVE_BYTES: u64 = 256 << 30;
 
 /// Memory that xz decompression may use. The highest `xz` preset needs 65 MiB.
 pub const XZ_MEMORY_BYTES: u64 = 256 << 20;
@@ -43,8 +43,8 @@ pub const OVAL_CRITERIA: usize = 200_000;
 /// distribution's CVE records.
 pub const NOTICE_ROWS: usize = 2_000_000;
 
-/// Bytes of a JSON document read as one piece (Alpine, KEV): the largest is about 2 MiB.
-pub const SMALL_DOCUMENT_BYTES: u64 = 64 << 20;
+/// Bytes of a JSON document read as one piece (Alpine, KEV). Photon OS 5 has the largest, with 19 MB.
+pub const SMALL_DOCUMENT_BYTES: u64 = 256 << 20;
 
 /// Bytes of a JSON document read as a stream: the Debian tracker's is about 70 MiB.
 pub const STREAM_DOCUMENT_BYTES: u64 = 1 << 30;
@@ -125,6 +125,16 @@ pub const BAD_RECORDS_PERCENT: usize = 20;
 /// Unusable records that are always tolerated in an incremental update, regardless of their
 /// percentage.
 pub const BAD_CHANGES: usize = 10;
+
+/// Percentage points by which the share of skipped statements must rise to cause a warning. A day's
+/// changes touch only a few percent of a document.
+pub const SKIP_JUMP_POINTS: u64 = 5;
+
+/// Skipped statements below which a rise causes no warning, because small documents vary widely.
+pub const SKIP_JUMP_STATEMENTS: u64 = 10;
+
+/// Time after which a higher share of skipped statements counts as normal: 30 days.
+pub const SKIP_JUMP_MS: i64 = 30 * 86_400_000;
 
 /// Bytes of one encoded record in a dataset.
 pub const ENCODED_RECORD_BYTES: usize = 16 << 20;

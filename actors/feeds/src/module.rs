@@ -30,8 +30,7 @@ pub(crate) fn of_summary(summary: &str) -> Vec<String> {
 /// create. A summary may contain a `name:version` that is not a module (`edk2:2022…`), so the
 /// version determines whether the row is modular.
 pub(crate) fn qualifiers(modules: &[String], version: &str) -> Vec<Option<String>> {
-    let modular = version.contains(".module_") || version.contains(".module+");
-    match (modular, modules) {
+    match (kedge_artifact::rpm_module::is_modular(version), modules) {
         (false, _) => vec![Some(String::new())],
         (true, []) => vec![None],
         (true, some) => some.iter().cloned().map(Some).collect(),

@@ -8,6 +8,8 @@ use crate::ecosystem::{self, EcosystemScope};
 use crate::json::null_default;
 use crate::parse::{Output, ParseError, ReadSeek};
 use crate::ranges::{self, Event};
+use crate::skips::{NO_VERSIONS, OTHER_PRODUCT};
+use crate::source::Source;
 use crate::{limits, module, names, severity, streams, text};
 use kedge_artifact::advisory::{
     Advisory, Affected, Fix, FixState, Level, Link, Qualifiers, Range, RangeKind, Scope, Severity,
@@ -21,6 +23,7 @@ use std::collections::BTreeMap;
 
 mod github;
 mod go;
+pub(crate) mod ratings;
 
 /// ID prefixes of errata. An erratum fixes several CVEs, so its CVEs are not aliases of each other.
 const ERRATA: [&str; 10] =
@@ -111,19 +114,19 @@ struct RawEvent {
     last_affected: Option<String>,
 }
 
-/// Parses the OSV records in an archive whose file names start with `prefix`.
+/// Parses the OSV records in an archive that belong to `document`.
 pub(crate) fn parse(
-    driver: &str,
-    prefix: &str,
+    source: &Source,
+    document: &str,
     input: &mut dyn ReadSeek,
     out: &mut Output<'_>,
 ) -> Result<(), ParseError> {
     let mut unsupported: BTreeMap<String, usize> = BTreeMap::new();
     archive::each_record(input, out, &mut |name, bytes, out| {
-        if !name.rsplit('/').next().unwrap_or_default().starts_with(prefix) {
+        if !source.reads_member(document, name) {
             return;
         }
-        match record(driver, name, bytes, out, &mut unsupported) {
+        match record(source.name, name, bytes, out, &mut unsupported) {
             Ok(advisory) => out.advisory(advisory),
             Err(message) => out.skip("osv_record_unusable", name, message),
         }
@@ -151,13 +154,21 @@ fn record(
     let source = &publisher(driver, &record.id);
     let mut severities = severities(&record, source);
     let modules = module::of_summary(&record.summary);
+    if record.affected.is_empty() && withdrawn.is_none() {
+        out.omit("no_packages");
+    }
+
     let mut affected = Vec::new();
     for entry in &record.affected {
         let Some(package) = &entry.package else {
-            affected.extend(program(entry));
+            match program(entry) {
+                Some(row) => affected.push(row),
+                None => out.omit(OTHER_PRODUCT),
+            }
             continue;
         };
         let Some(place) = ecosystem::place(&package.ecosystem) else {
+            out.omit("unknown_ecosystem");
             let known = unsupported.len() < limits::PROBLEMS;
             if known || unsupported.contains_key(&package.ecosystem) {
                 *unsupported.entry(text::line(&package.ecosystem, 80)).or_default() += 1;
@@ -169,6 +180,9 @@ fn record(
         if built.unsure {
             let message = format!("failed to order the range events of {}", package.name);
             out.problems.push(Problem::degraded("osv_events_unordered", file, message));
+        }
+        if built.rows.is_empty() {
+            out.omit(NO_VERSIONS);
         }
         affected.extend(built.rows);
         if affected.len() > limits::ROWS {
@@ -221,6 +235,11 @@ fn vulnerability(
                 upstream.push(id);
             }
         }
+    }
+    // Some of AlmaLinux's errata name their CVEs only in links.
+    if erratum && upstream.is_empty() {
+        let reports = record.references.iter().filter(|link| link.kind == "REPORT");
+        upstream = crate::record::cves(reports.filter_map(|link| link.url.rsplit('/').next()));
     }
     aliases.retain(|id| *id != record.id);
     Vulnerability {
@@ -351,7 +370,8 @@ fn rows(
     let mut ranges: Vec<Range> = Vec::new();
     let mut unsure = false;
     let custom = go::releases(entry, &place.scope);
-    for given in custom.as_ref().unwrap_or(&entry.ranges) {
+    let has_only_releases = !custom.is_empty() && go::affects_all_versions(entry);
+    for given in if has_only_releases { &custom } else { &entry.ranges } {
         let kind = match given.kind.as_str() {
             "SEMVER" => RangeKind::Semver,
             "ECOSYSTEM" => RangeKind::Ecosystem,
@@ -363,6 +383,10 @@ fn rows(
         ranges.extend(more);
         unsure |= doubtful;
     }
+    if !has_only_releases {
+        go::add_releases(&custom, &mut ranges)?;
+    }
+
     let too_many = ranges.len() > limits::RANGES || entry.versions.len() > limits::VERSIONS;
     if too_many || !entry.versions.iter().all(|v| text::is_word(v, limits::VERSION_CHARS)) {
         return Err(format!("{name} has too many ranges or versions, or an invalid version"));
@@ -373,7 +397,7 @@ fn rows(
     let fix = fix(&ranges);
     let mut versions = entry.versions.clone();
     github::close_range(&entry.database_specific, &place.scope, &mut ranges, &mut versions);
-    if custom.is_some() {
+    if has_only_releases {
         ranges.extend(go::below_releases(name, &ranges));
     }
     let modules = match (&place.scope, fix.versions.first()) {

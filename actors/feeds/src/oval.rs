@@ -75,7 +75,13 @@ pub(crate) fn parse(
         Dialect::Oracle => Tables::default(),
         Dialect::Suse | Dialect::AzureLinux => Tables::read(&mut Xml::new(unpack::stream(input)?))?,
     };
-    let reader = rows::Reader { driver, document, dialect, release: dialect::release_of(document) };
+    let reader = rows::Reader {
+        driver,
+        document,
+        dialect,
+        release: dialect::release_of(document),
+        service_pack: crate::source::single_release(document),
+    };
     let mut xml = Xml::new(unpack::stream(input)?);
     let root = xml.root("oval_definitions")?;
     let mut found = false;
@@ -89,9 +95,17 @@ pub(crate) fn parse(
         while let Some(element) = xml.child(&section)? {
             let place = element.attribute("id").to_owned();
             let definition = definition(&mut xml, &element, dialect, &tables)?;
+
+            // Microsoft withdraws a definition this way, also when another one replaces it.
+            if definition.patchable.trim().eq_ignore_ascii_case("not applicable") {
+                out.omit("withdrawn");
+                continue;
+            }
+
             match reader.advisory(&definition) {
                 Ok(Some(advisory)) => out.advisory(advisory),
-                Ok(None) => {}
+                Ok(None) if definition.tests.is_empty() => out.omit("no_packages"),
+                Ok(None) => out.omit(crate::skips::OTHER_PRODUCT),
                 Err(message) => out.skip("oval_definition_unusable", &place, message),
             }
         }

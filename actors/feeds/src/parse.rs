@@ -1,6 +1,7 @@
 //! The entry point for all feed parsers.
 
-use crate::source::{Format, NVD_FILES, Source};
+use crate::skips::StatementCounts;
+use crate::source::{ALPINE_RATINGS, Format, NVD_FILES, Source};
 use crate::text::Problems;
 use crate::{
     alpine, arch, bodhi, debian, echo, eol, epss, ghsa, kev, limits, nvd, osv, oval, photon,
@@ -42,6 +43,7 @@ pub struct Report {
     pub skipped: usize,
     /// Errors and omissions, at most [`limits::PROBLEMS`].
     pub problems: Vec<Problem>,
+    pub statements: StatementCounts,
 }
 
 /// The whole document is unusable. The caller must discard any items that the sink already
@@ -80,15 +82,25 @@ pub(crate) struct Output<'a> {
     pub(crate) problems: Problems,
     pub(crate) items: usize,
     pub(crate) skipped: usize,
+    pub(crate) statements: StatementCounts,
     first: String,
 }
 
 impl<'a> Output<'a> {
     pub(crate) fn new(sink: &'a mut dyn FnMut(Item)) -> Self {
-        Self { sink, problems: Problems::default(), items: 0, skipped: 0, first: String::new() }
+        Self {
+            sink,
+            problems: Problems::default(),
+            items: 0,
+            skipped: 0,
+            statements: StatementCounts::default(),
+            first: String::new(),
+        }
     }
 
     pub(crate) fn item(&mut self, item: Item) {
+        let rows = if let Item::Advisory(advisory) = &item { advisory.affected.len() } else { 0 };
+        self.statements.total += rows.max(1) as u64;
         self.items += 1;
         (self.sink)(item);
     }
@@ -97,9 +109,15 @@ impl<'a> Output<'a> {
         self.item(Item::Advisory(Box::new(advisory)));
     }
 
+    /// Counts a statement that is left out of a usable record or document.
+    pub(crate) fn omit(&mut self, reason: &str) {
+        self.statements.skip(reason, 1);
+    }
+
     /// Reports that an unusable record was skipped.
     pub(crate) fn skip(&mut self, code: &str, place: &str, message: impl std::fmt::Display) {
         self.skipped += 1;
+        self.statements.skip(code, 1);
         if self.first.is_empty() {
             self.first = format!("{place}: {message}");
         }
@@ -140,10 +158,10 @@ fn read(
 ) -> Result<Report, ParseError> {
     let mut out = Output::new(sink);
     match source.format {
-        Format::Osv => {
-            let prefix = source.prefix_of(document).unwrap_or_default();
-            osv::parse(source.name, prefix, input, &mut out)?;
+        Format::Osv if document == ALPINE_RATINGS => {
+            osv::ratings::parse(source.name, input, &mut out)?;
         }
+        Format::Osv => osv::parse(source, document, input, &mut out)?,
         Format::Secdb => alpine::parse(source.name, document, input, &mut out)?,
         Format::DebianTracker => debian::parse(source.name, input, &mut out)?,
         Format::Kev => kev::parse(input, &mut out)?,
@@ -174,5 +192,10 @@ fn read(
             example: crate::text::line(&out.first, 300),
         });
     }
-    Ok(Report { items: out.items, skipped: out.skipped, problems: out.problems.finish() })
+    Ok(Report {
+        items: out.items,
+        skipped: out.skipped,
+        problems: out.problems.finish(),
+        statements: out.statements,
+    })
 }

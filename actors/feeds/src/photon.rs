@@ -43,7 +43,8 @@ pub(crate) fn parse(
     for (index, raw) in entries.into_iter().enumerate() {
         let entry: Result<Entry, _> = json::part(raw);
         match entry.map_err(|error| error.to_string()).and_then(|e| advisory(driver, &scope, &e)) {
-            Ok(advisory) => advisory.into_iter().for_each(|advisory| out.advisory(advisory)),
+            Ok(Some(advisory)) => out.advisory(advisory),
+            Ok(None) => out.omit("private_id"),
             Err(message) => out.skip("photon_entry_unusable", &format!("entry {index}"), message),
         }
     }

@@ -2,8 +2,8 @@
 
 use crate::{limits, text};
 use kedge_artifact::advisory::{
-    Affected, Fix, FixState, Level, Link, Qualifiers, Range, RangeKind, Scope, Verdict,
-    Vulnerability, VulnerabilityStatus,
+    Advisory, Affected, Fix, FixState, Level, Link, Qualifiers, Range, RangeKind, Scope, Severity,
+    Verdict, Vulnerability, VulnerabilityStatus,
 };
 
 /// Returns the scope for a distribution release or one of its support channels.
@@ -93,6 +93,31 @@ pub(crate) fn unaffected(scope: &Scope, package: &str, level: Level) -> Affected
     row.verdict = Verdict::Unaffected;
     row.ranges = Vec::new();
     row
+}
+
+/// Returns one record for each distinct list of ratings. A vendor rates a package in a release, but
+/// ratings are stored per record. "Not affected" rows need no rating and join the first record.
+pub(crate) fn split_by_rating(
+    vulnerability: Vulnerability,
+    rows: Vec<(Vec<Severity>, Affected)>,
+) -> Vec<Advisory> {
+    let is_rated = |(_, row): &&(Vec<Severity>, Affected)| row.verdict != Verdict::Unaffected;
+    let Some((first, _)) = rows.iter().find(is_rated).or(rows.first()) else { return Vec::new() };
+    let vulnerability = Vulnerability { severities: first.clone(), ..vulnerability };
+    let mut records = vec![Advisory { vulnerability, affected: Vec::new() }];
+
+    for (severities, row) in rows {
+        let fits = |record: &&mut Advisory| {
+            row.verdict == Verdict::Unaffected || record.vulnerability.severities == severities
+        };
+        if let Some(record) = records.iter_mut().find(fits) {
+            record.affected.push(row);
+        } else {
+            let vulnerability = Vulnerability { severities, ..records[0].vulnerability.clone() };
+            records.push(Advisory { vulnerability, affected: vec![row] });
+        }
+    }
+    records
 }
 
 #[cfg(test)]

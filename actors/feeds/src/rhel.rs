@@ -3,23 +3,29 @@
 //!
 //! Format: CSAF 2.0, VEX profile
 //! (<https://redhatproductsecurity.github.io/security-data-guidelines/csaf-vex/>), in an archive
-//! from <https://security.access.redhat.com/data/csaf/v2/vex-feed/>. A product ID refers to a
+//! from <https://security.access.redhat.com/data/csaf/v2/vex/> or `vex-feed/`.
+//! A product ID refers to a
 //! package within a platform. Platforms are identified by CPE, which names the release or support
 //! stream (`rhel_eus:9.2`). Packages are identified by package URL, with the module in `rpmmod`.
-//! `products` resolves the IDs, and `rows` converts their statuses to rows.
+//! `products` resolves the IDs, `statements` collects their statuses, `ratings` finds their
+//! severities, and `rows` converts the result to rows.
 //!
 //! Container images and products other than the distribution are ignored.
 
 mod products;
+mod ratings;
 mod rows;
+mod statements;
 
 use crate::archive::{self, LARGE};
 use crate::parse::{Output, ParseError, ReadSeek};
-use crate::{limits, record, severity, text};
-use kedge_artifact::advisory::{Advisory, Severity, Vulnerability};
+use crate::{limits, record, text};
+use kedge_artifact::advisory::{Advisory, Vulnerability};
 use products::{Products, Tree};
+use ratings::{Ratings, Score, Threat};
 use serde::Deserialize;
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 
 #[derive(Deserialize)]
 struct Document<'a> {
@@ -67,11 +73,13 @@ struct Flaw<'a> {
     #[serde(borrow, default)]
     notes: Vec<Note<'a>>,
     #[serde(borrow, default)]
-    product_status: Statuses<'a>,
+    product_status: BTreeMap<String, Vec<Id<'a>>>,
     #[serde(borrow, default)]
     remediations: Vec<Remediation<'a>>,
     #[serde(borrow, default)]
     scores: Vec<Score<'a>>,
+    #[serde(borrow, default)]
+    threats: Vec<Threat<'a>>,
 }
 
 #[derive(Deserialize)]
@@ -85,18 +93,6 @@ struct Note<'a> {
     category: Cow<'a, str>,
     #[serde(borrow, default)]
     text: Cow<'a, str>,
-}
-
-#[derive(Deserialize, Default)]
-struct Statuses<'a> {
-    #[serde(borrow, default)]
-    fixed: Vec<Id<'a>>,
-    #[serde(borrow, default)]
-    known_affected: Vec<Id<'a>>,
-    #[serde(borrow, default)]
-    known_not_affected: Vec<Id<'a>>,
-    #[serde(borrow, default)]
-    under_investigation: Vec<Id<'a>>,
 }
 
 /// A product ID. The newtype lets serde borrow it inside lists.
@@ -117,36 +113,20 @@ struct Remediation<'a> {
     product_ids: Vec<Id<'a>>,
 }
 
-#[derive(Deserialize)]
-struct Score<'a> {
-    #[serde(borrow)]
-    cvss_v2: Option<Vector<'a>>,
-    #[serde(borrow)]
-    cvss_v3: Option<Vector<'a>>,
-    #[serde(borrow)]
-    cvss_v4: Option<Vector<'a>>,
-}
-
-#[derive(Deserialize)]
-struct Vector<'a> {
-    #[serde(borrow, rename = "vectorString")]
-    text: Cow<'a, str>,
-}
-
 pub(crate) fn parse(
     driver: &str,
     input: &mut dyn ReadSeek,
     out: &mut Output<'_>,
 ) -> Result<(), ParseError> {
     archive::each_record_within(input, LARGE, out, &mut |name, bytes, out| match document(
-        driver, bytes,
+        driver, bytes, out,
     ) {
         Ok(advisories) => advisories.into_iter().for_each(|advisory| out.advisory(advisory)),
         Err(message) => out.skip("rhel_document_unusable", name, message),
     })
 }
 
-fn document(driver: &str, bytes: &[u8]) -> Result<Vec<Advisory>, String> {
+fn document(driver: &str, bytes: &[u8], out: &mut Output<'_>) -> Result<Vec<Advisory>, String> {
     let document: Document<'_> =
         serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
     if document.document.tracking.status == "deleted" {
@@ -158,14 +138,20 @@ fn document(driver: &str, bytes: &[u8]) -> Result<Vec<Advisory>, String> {
         if !text::is_cve(&flaw.cve) {
             return Err("invalid CVE ID".into());
         }
-        let affected = rows::of(flaw, &products)?;
-        if affected.len() > limits::ROWS {
+
+        let statements = statements::collect(flaw, &products, &mut out.statements);
+        let ratings = Ratings::new(driver, &document.document, flaw)?;
+        let rows = rows::of(&statements, &ratings)?;
+        if rows.len() > limits::ROWS {
             return Err(format!("too many affected packages (limit: {})", limits::ROWS));
         }
-        if !affected.is_empty() {
-            let vulnerability = vulnerability(driver, &document.document, flaw);
-            advisories.push(Advisory { vulnerability, affected });
-        }
+
+        // `Output` counts each row as a statement, but a row stands for many product IDs.
+        let used: usize = statements.values().map(|status| status.statement_count).sum();
+        out.statements.total += used.saturating_sub(rows.len()) as u64;
+
+        let vulnerability = vulnerability(driver, &document.document, flaw);
+        advisories.extend(record::split_by_rating(vulnerability, rows));
     }
     Ok(advisories)
 }
@@ -184,20 +170,5 @@ fn vulnerability(driver: &str, head: &Head<'_>, flaw: &Flaw<'_>) -> Vulnerabilit
     record.cwes = cwe.into_iter().collect();
     record.references =
         record::link(&format!("https://access.redhat.com/security/cve/{}", flaw.cve));
-    let mut add_rating = |rating_to_add: Option<Severity>| {
-        let Some(rating_to_add) = rating_to_add else { return };
-        if record.severities.len() < limits::SEVERITIES
-            && !record.severities.contains(&rating_to_add)
-        {
-            record.severities.push(rating_to_add);
-        }
-    };
-    let rating = head.aggregate_severity.as_ref();
-    add_rating(rating.and_then(|rating| severity::word(&rating.text, driver)));
-    // Scores are listed per product, but rarely differ.
-    for score in flaw.scores.iter().take(limits::SEVERITIES) {
-        let vectors = [&score.cvss_v4, &score.cvss_v3, &score.cvss_v2];
-        vectors.into_iter().flatten().for_each(|v| add_rating(severity::vector(&v.text, driver)));
-    }
     record
 }

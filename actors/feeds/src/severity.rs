@@ -9,10 +9,10 @@ const VECTOR_CHARS: usize = 512;
 
 /// Returns the rank of a vendor's severity name, ignoring case: Red Hat's and AlmaLinux's
 /// `Important`/`Moderate`, GitHub's `MODERATE`, Debian's and Ubuntu's `unimportant`/`negligible`.
-/// Debian marks ratings taken from NVD with `**`.
+/// Fedora's highest rating is `urgent`. Debian marks ratings taken from NVD with `**`.
 pub(crate) fn rank_of_word(word: &str) -> SeverityRank {
     match word.trim().trim_end_matches('*').to_ascii_lowercase().as_str() {
-        "critical" => SeverityRank::Critical,
+        "critical" | "urgent" => SeverityRank::Critical,
         "high" | "important" => SeverityRank::High,
         "medium" | "moderate" => SeverityRank::Medium,
         "low" | "minor" => SeverityRank::Low,
@@ -76,6 +76,7 @@ mod tests {
     fn words_of_every_vendor() {
         let check = |text: &str, rank: SeverityRank| assert_eq!(rank_of_word(text), rank, "{text}");
         check("Important", SeverityRank::High);
+        check("urgent", SeverityRank::Critical);
         check("MODERATE", SeverityRank::Medium);
         check("high**", SeverityRank::High);
         check("unimportant", SeverityRank::Negligible);

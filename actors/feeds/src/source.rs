@@ -3,7 +3,7 @@
 //!
 //! A `Source` describes where a feed's *documents* are, how to download and update them, and their
 //! format. `index` discovers the documents of new releases, and `needs` maps scopes to the
-//! documents that they require.
+//! documents that they require. `single` names the documents that have only one release.
 
 use crate::published::Registry;
 use kedge_artifact::advisory::Scope;
@@ -13,8 +13,10 @@ mod index;
 mod languages;
 mod needs;
 mod others;
+mod single;
 
 pub use index::ReleaseIndex;
+pub use single::{UBUNTU_RELEASES, single_release};
 
 /// The path of the catalog of Amazon Linux 2 extras. It is also the name of the document that holds
 /// the errata of all topics (extra repositories).
@@ -29,6 +31,31 @@ pub const ARCHIVE_LATEST: &str = "archive_latest.txt";
 
 /// Start of the paths of NVD's feed files (<https://nvd.nist.gov/vuln/data-feeds>).
 pub const NVD_FILES: &str = "feeds/json/cve/2.0/nvdcve-2.0-";
+
+/// The year of NVD's oldest file, which also has the CVEs since 1999.
+pub const NVD_FIRST_YEAR: u16 = 2002;
+
+/// The name of the document with the NVD records that scans have looked up by ID.
+pub const NVD_LOOKUPS: &str = "lookups";
+
+/// osv.dev's archive with GitHub's advisories and the malware records for Go.
+pub const GO_ADVISORIES: &str = "Go/all.zip";
+
+/// osv.dev's archive with CVSS vectors for the CVEs in Alpine's secdb.
+pub const ALPINE_RATINGS: &str = "Alpine/all.zip";
+
+/// Returns the year of the NVD file that has a CVE.
+#[must_use]
+pub fn nvd_year(cve: &str) -> Option<u16> {
+    let year: u16 = cve.strip_prefix("CVE-")?.get(..4)?.parse().ok()?;
+    (year < 2100).then_some(year.max(NVD_FIRST_YEAR))
+}
+
+/// Returns the path of NVD's file for a year.
+#[must_use]
+pub fn nvd_document(year: u16) -> String {
+    format!("{NVD_FILES}{year}.json.gz")
+}
 
 /// The definition of one feed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -146,8 +173,6 @@ pub struct Document {
     /// A directory of JSON records that a local source may have instead of the archive.
     pub directory: Option<&'static str>,
     pub updates: Updates,
-    /// A superset of this document, which is used instead if the source has it.
-    pub fuller: Option<&'static str>,
 }
 
 /// The format of a feed's documents.
@@ -212,7 +237,7 @@ pub(super) const fn archive(
     ecosystem: Option<&'static str>,
     folder: Option<&'static str>,
 ) -> Document {
-    Document { path, ecosystem, directory: folder, updates: Updates::Whole, fuller: None }
+    Document { path, ecosystem, directory: folder, updates: Updates::Whole }
 }
 
 /// User-supplied advisories: a single OSV record or an archive of them. It is not in the feed
@@ -339,7 +364,7 @@ impl Source {
             Scope::Ecosystem { name } => {
                 self.format == Format::GitHub || self.ecosystem_of(document) == Some(name)
             }
-            Scope::Cpe => self.format == Format::Nvd,
+            Scope::Cpe => self.format == Format::Nvd && document != NVD_LOOKUPS,
         }
     }
 
@@ -357,9 +382,22 @@ impl Source {
         }
     }
 
+    /// Returns true if the archive member at `path` is one of the document's OSV records.
+    pub(crate) fn reads_member(&self, document: &str, path: &str) -> bool {
+        let name = path.rsplit('/').next().unwrap_or_default();
+        match (self.name, document) {
+            // `govulndb` reads these records from their original source.
+            ("osv", GO_ADVISORIES) => !name.starts_with("GO-"),
+            // A local directory is packed without the archive's top directories.
+            ("bitnami", _) => {
+                name.starts_with("BIT-") || !path.contains('/') || path.contains("data/")
+            }
+            _ => name.starts_with(self.prefix_of(document).unwrap_or_default()),
+        }
+    }
+
     /// Returns the ID prefix of the relevant records, if `document` may also contain others.
-    #[must_use]
-    pub fn prefix_of(&self, document: &str) -> Option<&'static str> {
+    fn prefix_of(&self, document: &str) -> Option<&'static str> {
         let Documents::Listed(list) = self.documents else { return None };
         match list.iter().find(|listed| listed.path == document)?.updates {
             Updates::ByPrefix { prefix, .. } => Some(prefix),

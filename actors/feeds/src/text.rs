@@ -45,7 +45,8 @@ pub(crate) fn link(url: &str, kind: &str) -> Option<Link> {
 }
 
 /// Returns true for a canonical CVE ID (`CVE-YYYY-N…`).
-pub(crate) fn is_cve(id: &str) -> bool {
+#[must_use]
+pub fn is_cve(id: &str) -> bool {
     cve_key(id).is_some()
 }
 

@@ -1,6 +1,6 @@
 //! Parses Ubuntu's security data. OSV records provide the affected packages and fixed versions.
 //! OpenVEX statements (`statements`) provide "will not fix" and "not affected". Security notices
-//! (`notices`) provide the date of each fix.
+//! (`notices`) provide the date of each fix. `release` parses the smaller file for one release.
 //!
 //! Formats: <https://documentation.ubuntu.com/security/security-updates/osv/> and
 //! <https://documentation.ubuntu.com/security/security-updates/vex/>. The archives are
@@ -17,7 +17,9 @@
 //! - `withdrawn` means that a record is no longer regenerated, not that it was wrong. Rejected CVEs
 //!   are marked in their description.
 
+pub(crate) mod codenames;
 mod notices;
+mod release;
 mod statements;
 
 use crate::archive::{self, LARGE};
@@ -36,7 +38,7 @@ use std::collections::BTreeMap;
 
 /// Releases that were removed from the archives in 2025 and 2026, except for a few hundred records.
 /// Using those records would make all other packages look clean.
-const REMOVED_RELEASES: [&str; 2] = ["24.10", "25.04"];
+pub(crate) const REMOVED_RELEASES: [&str; 2] = ["24.10", "25.04"];
 
 #[derive(Deserialize)]
 struct Record<'a> {
@@ -68,6 +70,13 @@ struct Entry<'a> {
     package: Name<'a>,
     #[serde(borrow, default)]
     ranges: Vec<Changes<'a>>,
+    #[serde(default, deserialize_with = "null_default")]
+    ecosystem_specific: PackageRating,
+}
+
+#[derive(Deserialize, Default)]
+struct PackageRating {
+    ubuntu_priority: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -92,20 +101,23 @@ struct Change<'a> {
     fixed: Option<Cow<'a, str>>,
 }
 
-/// Parses the OSV or the VEX archive.
+/// Parses the OSV archive, the VEX archive or the file of one release.
 pub(crate) fn parse(
     driver: &str,
     document: &str,
     input: &mut dyn ReadSeek,
     out: &mut Output<'_>,
 ) -> Result<(), ParseError> {
+    if let Some(release) = crate::source::single_release(document) {
+        return release::parse(driver, &release, input, out);
+    }
+
     // The notices provide the fix dates. They are in the same archive in arbitrary order, so they
     // need a separate pass.
     let notices = match document.starts_with("vex/") {
         true => Notices::default(),
         false => Notices::read(input)?,
     };
-    let mut unknown = statements::UnknownReleases::default();
     archive::each_record_within(input, LARGE, out, &mut |name, bytes, out| {
         let stem = name.rsplit('/').next().unwrap_or_default();
         // Security notices were read above, and live patch notices name no package.
@@ -113,27 +125,30 @@ pub(crate) fn parse(
             return;
         }
         let read = match stem.starts_with("CVE-") {
-            true => statements::read(driver, bytes, &mut unknown),
-            false => cve(driver, bytes, &notices),
+            true => statements::read(driver, bytes, out).map(Vec::from_iter),
+            false => cve(driver, bytes, &notices, out),
         };
         match read {
-            Ok(Some(advisory)) => out.advisory(advisory),
-            Ok(None) => {}
+            Ok(records) => records.into_iter().for_each(|record| out.advisory(record)),
             Err(message) => out.skip("ubuntu_record_unusable", name, message),
         }
-    })?;
-    unknown.report(out);
-    Ok(())
+    })
 }
 
-/// Parses one OSV record. Returns `None` if it has no relevant rows.
-fn cve(driver: &str, bytes: &[u8], notices: &Notices) -> Result<Option<Advisory>, String> {
+/// Parses one OSV record. Returns nothing if it has no relevant rows.
+fn cve(
+    driver: &str,
+    bytes: &[u8],
+    notices: &Notices,
+    out: &mut Output<'_>,
+) -> Result<Vec<Advisory>, String> {
     let record: Record<'_> = serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
     if !text::is_id(&record.id) {
         return Err("invalid advisory ID".into());
     }
     let cve = record.upstream.iter().find(|id| text::is_cve(id));
-    let id = cve.map_or(record.id.as_ref(), String::as_str);
+    // Records from before schema 1.7 have no `upstream`.
+    let id = cve.map_or(record.id.trim_start_matches("UBUNTU-"), String::as_str);
     let mut vulnerability = record::vulnerability(driver, id);
     if id != record.id {
         vulnerability.aliases.push(record.id.clone().into_owned());
@@ -149,16 +164,46 @@ fn cve(driver: &str, bytes: &[u8], notices: &Notices) -> Result<Option<Advisory>
             vulnerability.severities.extend(rating);
         }
     }
-    let details = record.details.trim_start().to_ascii_lowercase();
-    if details.starts_with("** reject **") || details.starts_with("rejected reason:") {
+    if is_rejected(&record.details) {
         vulnerability.status = VulnerabilityStatus::Rejected;
-        return Ok(Some(Advisory { vulnerability, affected: Vec::new() }));
+        return Ok(vec![Advisory { vulnerability, affected: Vec::new() }]);
     }
-    let affected = rows(&record, notices)?;
-    Ok((!affected.is_empty()).then_some(Advisory { vulnerability, affected }))
+
+    let mut priorities = BTreeMap::new();
+    for entry in &record.affected {
+        let word = entry.ecosystem_specific.ubuntu_priority.as_deref();
+        if let Some(priority) = word.and_then(|word| severity::word(word, driver))
+            && let Some(place) = ecosystem::place(&entry.package.ecosystem)
+            && let Scope::Distro { version, .. } = place.scope
+        {
+            priorities.insert((entry.package.name.as_ref(), version), priority);
+        }
+    }
+
+    let rate = |row: Affected| {
+        let mut ratings = vulnerability.severities.clone();
+        if let Scope::Distro { version, .. } = &row.scope
+            && let Some(priority) = priorities.get(&(row.package.as_str(), version.clone()))
+        {
+            ratings.retain(|rating| rating.score.is_some());
+            ratings.push(priority.clone());
+        }
+        (ratings, row)
+    };
+    let rated = rows(&record, notices, out)?.into_iter().map(rate).collect();
+    Ok(record::split_by_rating(vulnerability, rated))
 }
 
-fn rows(record: &Record<'_>, notices: &Notices) -> Result<Vec<Affected>, String> {
+fn is_rejected(description: &str) -> bool {
+    let text = description.trim_start().to_ascii_lowercase();
+    text.starts_with("** reject **") || text.starts_with("rejected reason:")
+}
+
+fn rows(
+    record: &Record<'_>,
+    notices: &Notices,
+    out: &mut Output<'_>,
+) -> Result<Vec<Affected>, String> {
     // Group by package and release, then by channel, because the Ubuntu Pro row affects the base
     // release's row.
     let mut found: BTreeMap<(&str, String), BTreeMap<String, Affected>> = BTreeMap::new();
@@ -167,7 +212,10 @@ fn rows(record: &Record<'_>, notices: &Notices) -> Result<Vec<Affected>, String>
         if !text::is_word(name, limits::NAME_CHARS) {
             return Err("a package name is empty, too long or not printable".into());
         }
-        let Some(place) = ecosystem::place(&entry.package.ecosystem) else { continue };
+        let Some(place) = ecosystem::place(&entry.package.ecosystem) else {
+            out.omit("unknown_ecosystem");
+            continue;
+        };
         let Scope::Distro { version, channel, .. } = &place.scope else { continue };
         if REMOVED_RELEASES.contains(&version.as_str()) {
             continue;

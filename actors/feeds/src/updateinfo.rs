@@ -12,6 +12,7 @@ use crate::source::{AMAZON_EXTRAS, Source};
 use crate::xml::{Element, Xml};
 use crate::{limits, record, severity, streams, text, unpack};
 use kedge_artifact::advisory::{Advisory, Affected, Level, Scope};
+use kedge_artifact::rpm_module::is_in_stream;
 use std::collections::BTreeMap;
 
 #[derive(Default)]
@@ -58,12 +59,18 @@ fn read(
     while let Some(element) = xml.child(&root)? {
         number += 1;
         if element.name != "update" || element.attribute("type") != "security" {
+            out.omit("not_security");
             xml.skip(&element)?;
             continue;
         }
         let update = update(&mut xml, element)?;
         match advisory(driver, scope, update) {
-            Ok(advisory) => add(advisory, out),
+            Ok(advisory) => {
+                if advisory.affected.is_empty() {
+                    out.omit("no_packages");
+                }
+                add(advisory, out);
+            }
             Err(message) => out.skip("updateinfo_unusable", &format!("update {number}"), message),
         }
     }
@@ -135,6 +142,11 @@ fn advisory(driver: &str, scope: &Scope, update: Update) -> Result<Advisory, Str
     vulnerability.summary = text::line(&update.title, limits::SUMMARY_CHARS);
     vulnerability.details = text::truncate(&update.description, limits::DETAILS_CHARS);
     vulnerability.severities.extend(severity::word(&update.severity, driver));
+
+    // The erratum for `kernel6.12` also lists tools that have the same names in other kernel series.
+    let mut kernels = update.packages.keys().filter_map(|(name, _)| name.strip_prefix("kernel"));
+    let kernel_series = kernels.find(|series| series.split('.').all(|it| it.parse::<u8>().is_ok()));
+
     let mut affected: Vec<Affected> = Vec::new();
     for ((name, module), versions) in &update.packages {
         let usable = text::is_word(name, limits::NAME_CHARS)
@@ -146,7 +158,12 @@ fn advisory(driver: &str, scope: &Scope, update: Update) -> Result<Advisory, Str
             return Err(format!("{name} has too many versions (limit: {})", limits::RANGES));
         }
         let versions: Vec<&str> = versions.iter().map(String::as_str).collect();
-        for (index, range) in streams::ranges(&versions, false) {
+        for (index, mut range) in streams::ranges(&versions, false) {
+            // Epoch 0, because the series has had several epochs.
+            if let Some(series) = kernel_series.filter(|it| is_in_stream(versions[index], it)) {
+                range.introduced.get_or_insert_with(|| format!("0:{series}"));
+            }
+
             let mut row = record::fixed(scope, name, Level::Binary, versions[index]);
             row.ranges = vec![range];
             row.qualifiers.module = Some(module.clone());

@@ -12,7 +12,8 @@ use crate::content::{Base, ChangeArchive, Content};
 use crate::directory;
 use crate::http::{FetchError, FetchOutcome, http_date};
 use crate::limits::{
-    CHANGES_MAX, CHANGES_PERCENT, NOT_FOUND_MAX, PARALLEL_RECORDS, PROBED_RECORDS, RECORD_BYTES,
+    ARCHIVE_AGE_MS, CHANGES_MAX, CHANGES_PERCENT, NOT_FOUND_MAX, PARALLEL_RECORDS, PROBED_RECORDS,
+    RECORD_BYTES,
 };
 use crate::lists;
 use crate::location::Location;
@@ -308,6 +309,18 @@ impl<'a> IncrementalArchive<'a> {
         let limit = self.site.source.document_bytes_max;
         let pack = move || directory::pack(&cache, &key, &folder, limit);
         Ok(blocking(&self.site.base, pack).await?.map(Content::from))
+    }
+
+    /// Returns true if the date in the archive's name is long before the date of another archive.
+    pub(crate) async fn is_left_behind_by(&self, other: &Self) -> bool {
+        let Some(own) = self.date().await else { return false };
+        let limit = own.plus_ms(ARCHIVE_AGE_MS);
+        self.site.now > limit && other.date().await.is_none_or(|other| other > limit)
+    }
+
+    async fn date(&self) -> Option<Timestamp> {
+        let path = self.archive().await.ok()??;
+        made_at(&self.site.base.join(&path), &Validators::default())
     }
 
     /// Returns the path of the archive.

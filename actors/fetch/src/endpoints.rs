@@ -1,7 +1,7 @@
 //! The servers that a sync connects to, for firewall rules.
 
 use crate::location::Location;
-use crate::options::Options;
+use crate::options::{NvdSelection, Options};
 use kedge_feeds::SOURCES;
 use std::collections::{BTreeMap, BTreeSet};
 use url::Url;
@@ -17,7 +17,9 @@ impl Options {
     pub fn endpoints(&self) -> BTreeMap<Url, BTreeSet<&'static str>> {
         let mut endpoints = BTreeMap::<Url, BTreeSet<&'static str>>::new();
         for source in SOURCES.iter().filter(|source| self.fetches(source)) {
-            for base in [Some(self.base(source)), self.second_base(source)].into_iter().flatten() {
+            let is_lookup = source.name == "nvd" && matches!(self.nvd, NvdSelection::Cves(_));
+            let second = self.second_base(source).filter(|_| !is_lookup);
+            for base in [Some(self.base(source)), second].into_iter().flatten() {
                 let Location::Web(url) = base else { continue };
                 let origin = url.origin().ascii_serialization();
                 let redirects = REDIRECTS.iter().filter(|(host, _)| url.host_str() == Some(host));

@@ -8,15 +8,17 @@ use crate::extras;
 use crate::http::FetchError;
 use crate::location::Location;
 use crate::nvd::{self, RecentChanges};
+use crate::options::NvdSelection;
 use crate::pages::Pages;
 use crate::referenced;
 use crate::releases::{Releases, discover};
 use crate::site::{Site, blocking};
 use kedge_feeds::release_documents;
 use kedge_feeds::source::{
-    AMAZON_EXTRAS, ARCHIVE_LATEST, Document, Documents, Format, NVD_FILES, Paging, Repository,
-    Updates,
+    AMAZON_EXTRAS, ARCHIVE_LATEST, Document, Documents, Format, NVD_LOOKUPS, Paging, Repository,
+    Updates, nvd_document,
 };
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// The result of fetching one document.
@@ -36,10 +38,9 @@ enum Method {
     /// Download the whole document if it has changed.
     Whole,
     Listed(&'static Document),
-    /// A release that only the upstream's index lists.
-    Discovered,
     Pages(Paging),
     NvdYear(u16, Arc<RecentChanges>),
+    NvdLookup(Paging, BTreeSet<String>),
     Csaf(&'static [&'static str]),
     Repository(&'static Repository),
     Pointer(&'static str),
@@ -50,36 +51,21 @@ type LocatedContent = (Location, Content);
 
 /// Lists the documents of a feed.
 pub(crate) async fn requests(site: &Site<'_>) -> Result<Vec<Request>, FetchError> {
-    let request = |path: &str, method| Request { document: path.to_owned(), method };
-    let pages = |paging| vec![request(crate::pages::path(paging), Method::Pages(paging))];
+    if let Some(documents) = crate::single::documents(site).await? {
+        return Ok(documents.iter().map(|path| request(path, Method::Whole)).collect());
+    }
+
     Ok(match site.source.documents {
         Documents::Listed(list) => {
             let Releases { compiled, discovered } = discover(site, list).await;
             let compiled = compiled.into_iter().map(|it| request(it.path, Method::Listed(it)));
-            compiled.chain(discovered.iter().map(|it| request(it, Method::Discovered))).collect()
+            compiled.chain(discovered.iter().map(|it| request(it, Method::Whole))).collect()
         }
         Documents::AlpineReleases => {
-            releases(site).await?.iter().map(|path| request(path, Method::Whole)).collect()
+            alpine_releases(site).await?.iter().map(|path| request(path, Method::Whole)).collect()
         }
         Documents::Pages(paging) => pages(paging),
-        Documents::Nvd(paging) => {
-            let has_files = site.previous.iter().any(|it| it.document.starts_with(NVD_FILES));
-            match RecentChanges::fetch(&nvd_files(site)).await {
-                Ok(Some(recent)) => {
-                    let recent = Arc::new(recent);
-                    let year =
-                        |it| request(&nvd::document(it), Method::NvdYear(it, recent.clone()));
-                    // The newest years are the largest.
-                    recent.years(site).rev().map(year).collect()
-                }
-                Err(error) if has_files => return Err(error),
-                Err(error) => {
-                    tracing::warn!(%error, "failed to fetch NVD's feed files, using its API");
-                    pages(paging)
-                }
-                Ok(None) => pages(paging),
-            }
-        }
+        Documents::Nvd(paging) => nvd_requests(site, paging).await?,
         Documents::CsafArchive(folders) => vec![request(ARCHIVE_LATEST, Method::Csaf(folders))],
         Documents::Pointer(path) => vec![request(path, Method::Pointer(path))],
         Documents::Repositories(list) => {
@@ -88,12 +74,66 @@ pub(crate) async fn requests(site: &Site<'_>) -> Result<Vec<Request>, FetchError
     })
 }
 
+fn request(path: &str, method: Method) -> Request {
+    Request { document: path.to_owned(), method }
+}
+
+fn pages(paging: Paging) -> Vec<Request> {
+    vec![request(crate::pages::path(paging), Method::Pages(paging))]
+}
+
+async fn nvd_requests(site: &Site<'_>, paging: Paging) -> Result<Vec<Request>, FetchError> {
+    let selection = &site.options.nvd;
+    if let NvdSelection::Cves(cves) = selection {
+        return Ok(vec![request(NVD_LOOKUPS, Method::NvdLookup(paging, cves.clone()))]);
+    }
+
+    // All of the upstream's API takes 20 minutes, which is too long for a few ratings.
+    let may_use_api = !nvd::has_files(site) && *selection == NvdSelection::All;
+    match RecentChanges::fetch(&nvd_files(site)).await {
+        Ok(Some(recent)) => {
+            let recent = Arc::new(recent);
+            let year = |it| request(&nvd_document(it), Method::NvdYear(it, recent.clone()));
+            // The newest years are the largest.
+            Ok(recent.years(site).rev().map(year).collect())
+        }
+        Ok(None) if may_use_api || site.mirrored => Ok(pages(paging)),
+        Ok(None) => {
+            let place = nvd_files(site).base.to_string();
+            Err(FetchError::Content { place, what: "NVD's feed files were not found".into() })
+        }
+        // A mirror that has broken files and no API must not count as a mirror without NVD.
+        Err(error) if !may_use_api || site.mirrored && !has_api(site, paging).await => Err(error),
+        Err(error) => {
+            tracing::warn!(%error, "failed to fetch NVD's feed files, using its API");
+            Ok(pages(paging))
+        }
+    }
+}
+
+async fn has_api(site: &Site<'_>, paging: Paging) -> bool {
+    match site.base.join(crate::pages::path(paging)) {
+        Location::Directory(path) => path.exists(),
+        place @ Location::Web(_) => !matches!(site.validators(&place).await, Ok(None)),
+    }
+}
+
 fn nvd_files<'a>(site: &Site<'a>) -> Site<'a> {
     site.second().unwrap_or_else(|| site.clone())
 }
 
 pub(crate) async fn fetch(site: &Site<'_>, request: &Request) -> FetchResult {
-    let result = document(site, request).await;
+    let path = &request.document;
+    let is_published = !site.mirrored && site.source.is_always_published(path);
+    let is_needed = site.source.format != Format::Nvd && site.options.needs(site.source, path);
+
+    let mut result =
+        site.retry_if_absent(is_published || is_needed, || document(site, request)).await;
+    if is_published && matches!(result, Ok(None)) {
+        let url = site.base.join(path).to_string();
+        result = Err(FetchError::Status { url, status: 404, pause_ms: None });
+    }
+
     let location = match &result {
         Ok(Some((place, _))) => place.to_string(),
         Ok(None) | Err(_) => site.base.join(&request.document).to_string(),
@@ -113,19 +153,25 @@ async fn document(
     site: &Site<'_>,
     request: &Request,
 ) -> Result<Option<LocatedContent>, FetchError> {
+    if let Some(fuller) = site.source.fuller_document(&request.document) {
+        if let Some(note) = site.packed(&fuller).await? {
+            return Ok(found(site, &fuller, Some(note)));
+        }
+        // The other variant would make the unfixed vulnerabilities disappear.
+        if site.previous_at(&site.base.join(&fuller)).is_some() {
+            return Ok(None);
+        }
+    }
+
     let note = match &request.method {
         Method::Whole => site.packed(&request.document).await?,
         Method::Listed(document) if site.source.format == Format::TrustedRoot => {
             crate::tuf::trusted_root(site, document.path).await?
         }
         Method::Listed(document) => return with_fallback(site, document).await,
-        Method::Discovered => {
-            if let Some(fuller) = site.source.fuller_document(&request.document)
-                && let Some(note) = site.packed(&fuller).await?
-            {
-                return Ok(found(site, &fuller, Some(note)));
-            }
-            site.packed(&request.document).await?
+        Method::NvdLookup(paging, cves) => {
+            let path = crate::pages::path(*paging);
+            return Ok(found(site, path, nvd::lookup::fetch(site, path, cves).await?));
         }
         Method::Pages(paging) => Pages::new(site, *paging).current().await?,
         Method::NvdYear(year, recent) => {
@@ -161,11 +207,6 @@ async fn listed(
     site: &Site<'_>,
     document: &Document,
 ) -> Result<Option<LocatedContent>, FetchError> {
-    if let Some(fuller) = document.fuller
-        && let Some(note) = site.packed(fuller).await?
-    {
-        return Ok(found(site, fuller, Some(note)));
-    }
     let content = match document.updates {
         Updates::Whole => whole(site, document).await?.map(Content::from),
         Updates::ModifiedIds => IncrementalArchive::export(site, document).current().await?,
@@ -193,10 +234,20 @@ async fn whole(site: &Site<'_>, document: &Document) -> Result<Option<Note>, Fet
     }
 }
 
-/// Fetches the documents of a CSAF provider from the first directory that has them.
+/// Fetches the documents of a CSAF provider from the first directory that has them. The preferred
+/// directory comes last once its archive is no longer updated.
 async fn csaf(site: &Site<'_>, folders: &[&str]) -> Result<Option<LocatedContent>, FetchError> {
+    let mut folders = folders.to_vec();
+    if let [preferred, successor] = folders[..]
+        && IncrementalArchive::csaf(site, preferred)
+            .is_left_behind_by(&IncrementalArchive::csaf(site, successor))
+            .await
+    {
+        folders.reverse();
+    }
+
     let mut refused = None;
-    for folder in folders.iter().copied().chain(site.is_own.then_some("")) {
+    for folder in folders.into_iter().chain(site.is_own.then_some("")) {
         match IncrementalArchive::csaf(site, folder).current().await {
             Ok(Some(content)) => {
                 return Ok(found(site, &format!("{folder}{ARCHIVE_LATEST}"), Some(content)));
@@ -213,17 +264,21 @@ async fn csaf(site: &Site<'_>, folders: &[&str]) -> Result<Option<LocatedContent
 }
 
 /// Returns the release documents that a landing page or local directory lists.
-async fn releases(site: &Site<'_>) -> Result<Vec<String>, FetchError> {
+async fn alpine_releases(site: &Site<'_>) -> Result<Vec<String>, FetchError> {
     if let Location::Directory(path) = &site.base {
         let place = site.base.to_string();
         let landing = directory::landing(path);
         let landing = landing.map_err(|source| FetchError::File { place, source })?;
         return Ok(release_documents(&landing));
     }
-    for name in ["", "index.html"] {
-        if let Some(page) = site.page(name).await? {
-            return Ok(release_documents(&page));
+
+    let landing = || async {
+        match site.page("").await? {
+            None => site.page("index.html").await,
+            page => Ok(page),
         }
-    }
-    Ok(Vec::new())
+    };
+    let is_expected = !site.stored.is_empty() || site.options.needs(site.source, "");
+    let page = site.retry_if_absent(is_expected, landing).await?;
+    Ok(release_documents(&page.unwrap_or_default()))
 }

@@ -12,7 +12,7 @@ mod retry;
 use crate::cache::{DriverCache, Validators, remove_if_exists};
 use crate::limits;
 use crate::location::display_url;
-use crate::options::{Connection, Options};
+use crate::options::{Connection, NvdSelection, Options};
 use crate::rate_limit::{ByteRate, Window};
 use crate::token::Token;
 use kedge_artifact::time::Timestamp;
@@ -84,6 +84,8 @@ pub(crate) struct Http {
     client: Client,
     pause_ms: u64,
     stall_timeout: Duration,
+    /// Whether retries also end after `stall_timeout`.
+    is_optional: bool,
     /// The origin that may receive the token, the header name, and the token.
     token: Option<(url::Origin, HeaderName, Token)>,
     /// NVD uses status 403 for rate limiting.
@@ -110,15 +112,21 @@ impl Http {
         // <https://nvd.nist.gov/developers/start-here>, "Rate Limits".
         let most = if token.is_some() { limits::NVD_REQUESTS_TOKEN } else { limits::NVD_REQUESTS };
         let window = || Mutex::new(Window::new(most, limits::NVD_WINDOW));
+        // A mirror that answers lookups forwards them to NVD.
+        let is_limited =
+            !options.is_mirrored(source) || matches!(options.nvd, NvdSelection::Cves(_));
+
+        let timeout = options.timeout_of(source);
         Ok(Self {
             client,
             pause_ms: options.pause_ms,
-            stall_timeout: options.stall_timeout,
+            stall_timeout: timeout.unwrap_or(options.stall_timeout),
+            is_optional: timeout.is_some(),
             token,
             throttles_with_403: nvd,
             began: Instant::now(),
             bytes: own.and_then(|own| own.bytes_per_second).map(|n| Mutex::new(ByteRate::new(n))),
-            requests: (nvd && !options.is_mirrored(source)).then(window),
+            requests: (nvd && is_limited).then(window),
             seen: Mutex::default(),
         })
     }
@@ -350,7 +358,6 @@ impl Http {
             |what: &str| FetchError::Content { place: display_url(url), what: what.into() };
         let mut next = url.clone();
         for _ in 0..=limits::REDIRECTS {
-            self.wait_for_rate_limit(&next).await;
             let request = self.client.request(method.clone(), &next).await;
             let mut request = request.map_err(|fault| refused(&fault.what))?;
             request = request.headers(headers.clone());

@@ -34,6 +34,7 @@ mod pages;
 mod records;
 mod referenced;
 mod releases;
+mod single;
 mod tuf;
 
 mod guard;
@@ -53,7 +54,7 @@ pub use file::{FileReader, VerifyError, check_replacement, open_file, open_segme
 pub use location::Location;
 pub use lock::FileLock;
 pub use on_demand::OnDemand;
-pub use options::{Connection, Options};
+pub use options::{Connection, NvdSelection, Options};
 pub use outcome::{
     DocumentResult, DocumentState, DriverResult, DriverState, FeedProgress, Stage, SyncOutcome,
 };

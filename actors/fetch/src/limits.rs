@@ -50,8 +50,9 @@ pub const ON_DEMAND_RETRY_MS: i64 = 600_000;
 /// which leaves a margin of one day.
 pub const NVD_CHANGES_MS: i64 = 7 * 86_400_000;
 
-/// Bytes of a landing page, a list of mirrors or a `repomd.xml`.
-pub const LANDING_BYTES: u64 = 1 << 20;
+/// Bytes of a landing page, a catalog, a list of mirrors or a `repomd.xml`. The largest is the
+/// catalog of Amazon Linux 2 extras, with 1.6 MB.
+pub const LANDING_BYTES: u64 = 16 << 20;
 
 /// Bytes of a metadata file in the cache.
 pub const BOOKKEEPING_BYTES: u64 = 1 << 20;
@@ -118,6 +119,26 @@ pub const NVD_REQUESTS_TOKEN: usize = 50;
 
 /// NVD's 30-second rate limit window, plus two seconds for network delay.
 pub const NVD_WINDOW: Duration = Duration::from_secs(32);
+
+/// CVE IDs that NVD accepts in one request.
+pub const NVD_LOOKUP_IDS: usize = 100;
+
+/// CVEs that one scan looks up by ID, which takes five minutes without an API key. Beyond this, the
+/// yearly files are faster.
+pub const NVD_LOOKUPS_MAX: usize = 5_000;
+
+/// Time that a scan waits for a feed that adds no findings, if the host makes no progress.
+pub const OPTIONAL_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The same for ratings from NVD, whose API is often slow.
+pub const RATINGS_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The same if a gate needs the ratings. It outlasts [`NVD_WINDOW`], which other scans may have used
+/// up.
+pub const GATE_RATINGS_TIMEOUT: Duration = Duration::from_secs(70);
+
+/// Age at which Red Hat's weekly archive counts as abandoned: 30 days.
+pub const ARCHIVE_AGE_MS: i64 = 30 * 86_400_000;
 
 /// Mirrors that are tried from a mirror list.
 pub const MIRRORS: usize = 4;

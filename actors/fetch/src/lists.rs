@@ -19,8 +19,8 @@ pub(crate) async fn newest_first(site: &Site<'_>, path: &str) -> Result<Option<N
         let age = known.since.map(|read| site.now.0 - read.0);
         let is_long = known.bytes > LIST_BEGINNING_BYTES * 2;
         if is_long && age.is_some_and(|age| (0..LIST_AGE_MS).contains(&age)) {
-            let beginning =
-                site.http.fetch_prefix(url, LIST_BEGINNING_BYTES, &known.validators).await;
+            let beginning = site.http.fetch_prefix(url, LIST_BEGINNING_BYTES, &known.validators);
+            let beginning = site.http.unless_stalled(url, beginning).await;
             // On any error, fall back to downloading the whole list, with retries.
             match beginning.unwrap_or(FetchOutcome::Absent) {
                 FetchOutcome::Unchanged => return Ok(Some(known.clone())),

@@ -2,12 +2,12 @@
 //! last checked for each scope, so that a scan with fresh data makes no request.
 
 use crate::limits::{ON_DEMAND_INTERVAL_MS, ON_DEMAND_RETRY_MS};
-use crate::options::Options;
+use crate::options::{NvdSelection, Options};
 use crate::outcome::{DriverState, SyncOutcome};
-use kedge_artifact::advisory::Scope;
+use kedge_artifact::advisory::{AdvisorySource, Scope};
 use kedge_artifact::time::Timestamp;
-use kedge_feeds::dataset::Manifest;
-use kedge_feeds::source::Format;
+use kedge_feeds::dataset::{Dataset, Manifest, NORMALIZER_VERSION};
+use kedge_feeds::source::{Format, nvd_document};
 use kedge_feeds::{SOURCES, Source};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,20 +15,30 @@ use std::collections::{BTreeMap, BTreeSet};
 /// When feeds are due again.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OnDemand {
-    /// By `FEED SCOPE`, or by `FEED` for the tables that every scan uses.
+    /// By `FEED SCOPE`, or by `FEED` for the tables that every scan uses. The parts of NVD are
+    /// listed by CVE or by year.
     due: BTreeMap<String, Timestamp>,
+    /// After an upgrade that changes the parsers, all feeds are due.
+    #[serde(default)]
+    normalizer: u32,
 }
 
 fn interval_ms(source: &Source) -> i64 {
     (i64::from(source.interval_minutes) * 60_000).max(ON_DEMAND_INTERVAL_MS)
 }
 
-fn keys(source: &Source, scopes: &BTreeSet<Scope>) -> Vec<String> {
-    if source.is_table() {
-        return vec![source.name.to_owned()];
+fn keys(source: &Source, options: &Options) -> Vec<String> {
+    match &options.nvd {
+        NvdSelection::All if source.is_table() => return vec![source.name.to_owned()],
+        NvdSelection::All => {}
+        NvdSelection::Years(years) => return years.iter().map(u16::to_string).collect(),
+        NvdSelection::Cves(cves) => return cves.iter().cloned().collect(),
     }
-    let used = scopes.iter().filter(|scope| source.is_used_for("", scope));
-    used.map(|scope| format!("{} {}", source.name, scope.label())).collect()
+
+    let is_summary = source.format == Format::Ubuntu && options.accepts_ubuntu_summary;
+    let suffix = if is_summary { " summary" } else { "" };
+    let used = options.scopes.iter().flatten().filter(|scope| source.is_used_for("", scope));
+    used.map(|scope| format!("{} {}{suffix}", source.name, scope.label())).collect()
 }
 
 const fn can_cause_gap(source: &Source) -> bool {
@@ -42,36 +52,83 @@ fn has_feed(manifest: Option<&Manifest>, name: &str) -> bool {
 impl OnDemand {
     /// Restricts `options` to the feeds of `scopes` that are missing or stale. Returns false if
     /// there are none. NVD is deferred unless `scopes` contains [`Scope::Cpe`] or the database
-    /// already has NVD's data.
+    /// already has all of NVD.
     pub fn select(
         &self,
         options: &mut Options,
         mut scopes: BTreeSet<Scope>,
         current: Option<&Manifest>,
     ) -> bool {
-        if has_feed(current, "nvd") {
+        if has_feed(current, "nvd")
+            && current.is_some_and(|it| it.pending_feed(&Scope::Cpe).is_none())
+        {
             scopes.insert(Scope::Cpe);
         }
-        let now = options.now;
+        options.scopes = Some(scopes);
+
         let is_due = |source: &&Source| {
             let is_fresh = |key: &String| {
-                // A time too far in the future was recorded with a wrong clock.
-                let left = self.due.get(key).filter(|_| current.is_some()).map(|due| due.0 - now.0);
-                left.is_some_and(|left| (1..=interval_ms(source)).contains(&left))
+                current.is_some() && self.is_fresh(key, interval_ms(source), options.now)
             };
             (source.default_enabled || has_feed(current, source.name))
-                && !keys(source, &scopes).iter().all(is_fresh)
+                && !keys(source, options).iter().all(is_fresh)
         };
         options.drivers = SOURCES.iter().filter(is_due).map(|it| it.name.to_owned()).collect();
         if current.is_none() {
             options.deferred.insert("nvd".to_owned());
         }
-        options.scopes = Some(scopes);
         !options.drivers.is_empty()
+    }
+
+    /// Restricts `options` to the missing or stale items of a part of NVD. Returns false if there
+    /// are none.
+    pub fn select_ratings(
+        &self,
+        options: &mut Options,
+        mut part: NvdSelection,
+        current: &Dataset,
+    ) -> bool {
+        if current.coverage(&Scope::Cpe).is_some() {
+            return false;
+        }
+
+        let manifest = current.manifest();
+        let is_pending = current.pending_feed(&Scope::Cpe).is_some();
+        let is_stale = |key: &str| !self.is_fresh(key, ON_DEMAND_INTERVAL_MS, options.now);
+        let is_due = match &mut part {
+            NvdSelection::All => true,
+            NvdSelection::Years(years) => {
+                let is_missing =
+                    |year| is_pending && manifest.input("nvd", &nvd_document(year)).is_none();
+                years.retain(|year| is_missing(*year) || is_stale(&year.to_string()));
+                !years.is_empty()
+            }
+            NvdSelection::Cves(cves) => {
+                cves.retain(|cve| {
+                    !manifest.has_nvd_year(cve) && (is_stale(cve) || current.is_rating_pending(cve))
+                });
+                !cves.is_empty()
+            }
+        };
+
+        options.nvd = part;
+        options.drivers = ["nvd".to_owned()].into();
+        options.scopes = Some([Scope::Cpe].into());
+        is_due
+    }
+
+    fn is_fresh(&self, key: &str, interval_ms: i64, now: Timestamp) -> bool {
+        // A time too far in the future was recorded with a wrong clock.
+        let due = self.due.get(key).filter(|_| self.normalizer == NORMALIZER_VERSION);
+        due.is_some_and(|due| (1..=interval_ms).contains(&(due.0 - now.0)))
     }
 
     /// Records the result of a sync with the options of [`OnDemand::select`].
     pub fn record(&mut self, options: &Options, outcome: &SyncOutcome) {
+        let is_same_version = self.normalizer == NORMALIZER_VERSION;
+        self.due.retain(|_, due| is_same_version && *due > options.now);
+        self.normalizer = NORMALIZER_VERSION;
+
         let scopes = options.scopes.clone().unwrap_or_default();
         for result in &outcome.drivers {
             let Some(source) = Source::named(result.driver) else { continue };
@@ -81,9 +138,22 @@ impl OnDemand {
                         !dataset.coverage_all().contains_key(scope)
                     })
             };
+            let lacks_supplement = |scope: &Scope| {
+                result
+                    .documents
+                    .iter()
+                    .any(|it| it.records == 0 && source.supplements(&it.document, scope))
+            };
             let wait_ms = match result.state {
                 DriverState::Updated | DriverState::Unchanged => interval_ms(source),
                 DriverState::Failed { .. } if scopes.iter().any(is_lacking) => 0,
+                DriverState::Failed { .. } if scopes.iter().any(lacks_supplement) => 0,
+                // A mirror may omit NVD, but any other absent feed is a gap that may be brief.
+                DriverState::Absent { .. }
+                    if source.format != Format::Nvd && scopes.iter().any(is_lacking) =>
+                {
+                    0
+                }
                 DriverState::Failed { .. } if result.records == 0 && can_cause_gap(source) => 0,
                 // Scans can produce a result without this feed, so they should not each wait for a
                 // broken upstream.
@@ -91,7 +161,7 @@ impl OnDemand {
                 DriverState::NotRequested | DriverState::Disabled => continue,
             };
             let due = options.now.plus_ms(wait_ms);
-            self.due.extend(keys(source, &scopes).into_iter().map(|key| (key, due)));
+            self.due.extend(keys(source, options).into_iter().map(|key| (key, due)));
         }
     }
 }

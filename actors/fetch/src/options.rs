@@ -5,6 +5,7 @@ use crate::token::Token;
 use kedge_artifact::advisory::Scope;
 use kedge_artifact::time::Timestamp;
 use kedge_feeds::Source;
+use kedge_feeds::source::{Format, NVD_FILES, nvd_document};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::path::PathBuf;
@@ -19,6 +20,13 @@ pub struct Options {
     /// Fetch only the documents that these scopes use, and the tables that every scan uses. The other
     /// documents are kept as they are.
     pub scopes: Option<BTreeSet<Scope>>,
+    pub nvd: NvdSelection,
+    /// Whether the file of one Ubuntu release suffices for `scopes`. It lacks FIPS builds, CVSS
+    /// vectors and the status "will not fix".
+    pub accepts_ubuntu_summary: bool,
+    /// Limits the time without progress, including retries, for feeds that add no findings in
+    /// `scopes`.
+    pub optional_timeout: Option<Duration>,
     /// Feeds that a later sync fetches. The generation lists them as missing.
     pub deferred: BTreeSet<String>,
     /// Feeds to enable although they are disabled by default.
@@ -54,6 +62,15 @@ pub struct Options {
     pub tuf_anchor: &'static str,
 }
 
+/// The part of NVD that a sync fetches. A part only rates findings, and does not cover binaries.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum NvdSelection {
+    All,
+    Years(BTreeSet<u16>),
+    /// These IDs are sent to NVD's API, so the host learns which CVEs were found.
+    Cves(BTreeSet<String>),
+}
+
 /// Connection settings for one feed.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Connection {
@@ -86,6 +103,9 @@ impl Options {
         Self {
             drivers: BTreeSet::new(),
             scopes: None,
+            nvd: NvdSelection::All,
+            accepts_ubuntu_summary: false,
+            optional_timeout: None,
             deferred: BTreeSet::new(),
             enabled: BTreeSet::new(),
             disabled: BTreeSet::new(),
@@ -162,8 +182,27 @@ impl Options {
             && self.selects(source, "")
     }
 
+    /// Returns true if findings in [`Options::scopes`] depend on the document. An empty name stands
+    /// for any.
+    pub(crate) fn needs(&self, source: &Source, document: &str) -> bool {
+        let mut scopes = self.scopes.iter().flatten();
+        scopes.any(|it| source.is_required_for(document, it) || source.supplements(document, it))
+    }
+
+    /// Returns [`Options::optional_timeout`] if it applies to the feed.
+    pub(crate) fn timeout_of(&self, source: &Source) -> Option<Duration> {
+        let only_rates = source.format == Format::Nvd && self.nvd != NvdSelection::All;
+        self.optional_timeout.filter(|_| only_rates || !self.needs(source, ""))
+    }
+
     /// Returns true if [`Options::scopes`] includes the document. An empty name stands for any.
     pub(crate) fn selects(&self, source: &Source, document: &str) -> bool {
+        if let NvdSelection::Years(years) = &self.nvd
+            && document.starts_with(NVD_FILES)
+        {
+            return years.iter().any(|year| nvd_document(*year) == document);
+        }
+
         let Some(scopes) = self.scopes.as_ref().filter(|_| !source.is_table()) else { return true };
         scopes.iter().any(|scope| source.is_used_for(document, scope))
     }

@@ -4,6 +4,7 @@ use crate::limits::CLOCK_MS;
 use crate::outcome::{DocumentResult, DocumentState};
 use kedge_artifact::time::Timestamp;
 use kedge_feeds::Source;
+use kedge_feeds::source::{AMAZON_EXTRAS, GO_ADVISORIES};
 
 /// Returns a warning if the source's clock differs greatly from the local clock. The sync does not
 /// depend on the source's clock, but the source's own timestamps do.
@@ -36,4 +37,19 @@ pub(crate) fn only_fixed(source: &Source, documents: &[DocumentResult]) -> Optio
             count => format!(" and {} more", count - 1),
         }
     ))
+}
+
+/// Returns a warning if the source lacks a document that has further findings.
+pub(crate) fn fewer_findings(result: &DocumentResult) -> Option<String> {
+    let effect = match (result.document.as_str(), &result.state) {
+        (GO_ADVISORIES, DocumentState::Absent) => "GitHub's advisories and malware for Go",
+        (AMAZON_EXTRAS, DocumentState::Absent) => "vulnerabilities in Amazon Linux 2 extras",
+        (_, DocumentState::Updated) if result.location.contains("/vex-feed/") => {
+            let text =
+                "vex/ is missing or outdated, and vex-feed/ omits some packages of RPM modules";
+            return Some(text.to_owned());
+        }
+        _ => return None,
+    };
+    Some(format!("{effect} are not reported: the mirror lacks {}", result.document))
 }

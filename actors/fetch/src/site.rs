@@ -12,7 +12,7 @@ use kedge_feeds::trusted_root::VerifiedRoot;
 use std::fs::{self, File};
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
-use std::time::UNIX_EPOCH;
+use std::time::{Duration, UNIX_EPOCH};
 
 /// File name suffixes of compressed documents.
 const COMPRESSION_SUFFIXES: [&str; 4] = [".gz", ".bz2", ".xz", ".zst"];
@@ -20,6 +20,7 @@ const COMPRESSION_SUFFIXES: [&str; 4] = [".gz", ".bz2", ".xz", ".zst"];
 /// The location, client and cache of one feed during one sync.
 #[derive(Clone)]
 pub(crate) struct Site<'a> {
+    pub(crate) options: &'a Options,
     pub(crate) source: &'static Source,
     pub(crate) base: Location,
     /// Whether the base is a mirror instead of the upstream.
@@ -35,13 +36,14 @@ pub(crate) struct Site<'a> {
     pub(crate) previous: &'a [InputManifest],
     /// Whether `previous` contains all of the feed's documents.
     pub(crate) is_complete: bool,
-    pub(crate) tuf_anchor: &'static str,
+    /// All of the feed's documents in the previous generation.
+    pub(crate) stored: &'a [InputManifest],
     pub(crate) previous_root: Option<&'a VerifiedRoot>,
 }
 
 impl<'a> Site<'a> {
     pub(crate) fn new(
-        options: &Options,
+        options: &'a Options,
         source: &'static Source,
         http: &'a Http,
         cache: &'a DriverCache,
@@ -61,7 +63,8 @@ impl<'a> Site<'a> {
             second_base,
             previous,
             is_complete,
-            tuf_anchor: options.tuf_anchor,
+            options,
+            stored: &[],
             previous_root: None,
         }
     }
@@ -87,7 +90,32 @@ impl<'a> Site<'a> {
         self.one_of(path, &self.names(path)).await
     }
 
+    /// Repeats a request once if it finds nothing although `is_expected`. Servers return 404 while
+    /// they replace a file.
+    pub(crate) async fn retry_if_absent<T, F>(
+        &self,
+        is_expected: bool,
+        request: impl Fn() -> F,
+    ) -> Result<Option<T>, FetchError>
+    where
+        F: Future<Output = Result<Option<T>, FetchError>>,
+    {
+        let mut may_retry = is_expected && matches!(self.base, Location::Web(_));
+        loop {
+            let found = request().await?;
+            if found.is_some() || !std::mem::take(&mut may_retry) {
+                return Ok(found);
+            }
+            tokio::time::sleep(Duration::from_millis(self.options.pause_ms)).await;
+        }
+    }
+
     async fn one_of(&self, path: &str, names: &[String]) -> Result<Option<Note>, FetchError> {
+        let is_cached = self.cache.note(&self.base.join(path).key()).is_some();
+        self.retry_if_absent(is_cached, || self.first_of(path, names)).await
+    }
+
+    async fn first_of(&self, path: &str, names: &[String]) -> Result<Option<Note>, FetchError> {
         let key = self.base.join(path).key();
         let known = self.cache.note(&key);
         for name in names {
@@ -235,6 +263,19 @@ impl<'a> Site<'a> {
                 Ok(state(path).map_err(at(place))?.map(|(_, validators)| validators))
             }
         }
+    }
+
+    /// Returns true if the document exists with any compression.
+    pub(crate) async fn has(&self, path: &str) -> Result<bool, FetchError> {
+        for name in self.names(path) {
+            match self.validators(&self.base.join(&name)).await {
+                Ok(Some(_)) => return Ok(true),
+                // Some servers return these statuses for missing files, or for any HEAD request.
+                Ok(None) | Err(FetchError::Status { status: 400..=405 | 501, .. }) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(false)
     }
 
     /// Returns the names to try for a document: first its own name, then the name with each other

@@ -192,7 +192,13 @@ impl FeedSync {
                 && self.previous_missing.iter().any(|missing| missing.driver == feed.driver)
         };
         let has_dropped_feed = self.has_dropped_feed || drivers.iter().any(is_withdrawn);
-        let dataset = (is_fresh || has_dropped_feed).then(|| self.assemble()).transpose()?;
+        // A new gap must be recorded even if nothing else has changed.
+        let has_new_gap = self.previous_id.is_some()
+            && self.options.scopes.is_some()
+            && drivers.iter().any(|feed| matches!(feed.state, DriverState::Failed { .. }))
+            && self.state.lock().missing.iter().any(|it| !self.previous_missing.contains(it));
+        let dataset =
+            (is_fresh || has_dropped_feed || has_new_gap).then(|| self.assemble()).transpose()?;
         let id = dataset.as_ref().map(|dataset| &dataset.manifest().generation);
         let changed = id.is_some() && id != self.previous_id.as_ref();
         let previous_damaged = self.state.lock().damage.take();

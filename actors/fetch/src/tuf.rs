@@ -26,7 +26,7 @@ pub(crate) async fn trusted_root(
     let mut downloads = Downloads::from([(TIMESTAMP.to_owned(), Some(timestamp))]);
     let root = loop {
         let previous = site.previous_root.map(|root| root.metadata.clone()).unwrap_or_default();
-        let (anchor, files, now) = (site.tuf_anchor, downloads.clone(), site.now);
+        let (anchor, files, now) = (site.options.tuf_anchor, downloads.clone(), site.now);
         match blocking(&site.base, move || Ok(tuf::update(anchor, &previous, files, now))).await? {
             Ok(Step::Download { path, bytes_max }) => {
                 let content = download(site, &path, bytes_max).await?;

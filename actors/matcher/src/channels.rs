@@ -24,7 +24,7 @@ pub(crate) struct Channels {
     /// Whether the fixes of `general` are available to the system.
     is_subscribed: bool,
     /// Channels for Ubuntu's FIPS builds.
-    fips: Vec<Scope>,
+    pub(crate) fips: Vec<Scope>,
     /// Channels for RHEL builds, by the minor release (`9.4`) in their version.
     by_minor: BTreeMap<String, Vec<Scope>>,
 }
@@ -33,6 +33,12 @@ pub(crate) struct Channels {
 #[must_use]
 pub fn has_extended_support(sbom: &Sbom) -> bool {
     sbom.packages.iter().any(shows_extended_support)
+}
+
+/// Returns true if an SBOM has one of Ubuntu's FIPS builds.
+#[must_use]
+pub fn has_fips_builds(sbom: &Sbom) -> bool {
+    sbom.packages.iter().any(|package| package.kind == PackageKind::Deb && is_fips(package))
 }
 
 /// Returns true if only a subscriber can install the package.

@@ -12,27 +12,22 @@ use kedge_artifact::time::Timestamp;
 use crate::matchers::kinds::{self, Data};
 use crate::matchers::{CPE, Context, Plan};
 
-const NVD_DATA_MISSING: &str = "nvd_data_missing";
+/// Code of the gap that only a download of all of NVD resolves.
+pub const NVD_DATA_MISSING: &str = "nvd_data_missing";
+
 const RATINGS_MISSING: &str = "ratings_missing";
 
-/// Codes of the gaps that are resolved by downloading NVD.
-pub const NVD_GAPS: [&str; 2] = [NVD_DATA_MISSING, RATINGS_MISSING];
-
-/// Returns the gaps of a result while NVD's first download has not finished.
-pub(crate) fn until_nvd_arrives(findings: &[Finding], context: &Context<'_>) -> Vec<Problem> {
-    let mut gaps = Vec::new();
-    let unrated = findings.iter().filter(|it| it.severity == SeverityRank::Unknown).count();
-    if unrated > 0 {
-        let what =
-            format!("NVD has not been downloaded yet: findings without a severity: {unrated}");
-        gaps.push(Problem::error(RATINGS_MISSING, "", what));
-    }
-    if let Some(distro) = context.distro.filter(|_| context.uses_nvd_for_os) {
-        let what =
-            "NVD has not been downloaded yet: vulnerabilities without a fix are not reported";
-        gaps.push(Problem::error(NVD_DATA_MISSING, distro.base.label(), what));
-    }
-    gaps
+/// Returns a gap if OS packages should also be matched against NVD, but NVD has no data.
+pub(crate) fn unfixed_without_nvd(
+    context: &Context<'_>,
+    source: &dyn AdvisorySource,
+) -> Option<Problem> {
+    let distro = context.distro.filter(|_| context.uses_nvd_for_os)?;
+    let what = "NVD has not been downloaded yet: vulnerabilities without a fix are not reported";
+    source
+        .coverage(&CPE)
+        .is_none()
+        .then(|| Problem::error(NVD_DATA_MISSING, distro.base.label(), what))
 }
 
 /// Returns true if another feed may have a severity for the finding.
@@ -46,8 +41,16 @@ pub(crate) fn pending_ratings(
     findings: &[Finding],
     source: &dyn AdvisorySource,
 ) -> Option<Problem> {
+    let unrated = || findings.iter().filter(|finding| lacks_rating(finding));
+    let awaits_nvd =
+        |finding: &&Finding| finding.cves.iter().any(|it| source.is_rating_pending(it));
+    if let count @ 1.. = unrated().filter(awaits_nvd).count() {
+        let what = format!("NVD has not been downloaded yet: findings without a severity: {count}");
+        return Some(Problem::error(RATINGS_MISSING, "", what));
+    }
+
     let feed = ["osv", "bitnami"].into_iter().find(|feed| source.is_pending(feed))?;
-    let count = findings.iter().filter(|finding| lacks_rating(finding)).count();
+    let count = unrated().count();
     let what = format!(
         "the {feed} feed has not been downloaded yet: findings without a severity: {count}"
     );
@@ -56,33 +59,39 @@ pub(crate) fn pending_ratings(
 
 /// Returns the gaps for pending feeds that supplement the data of a result.
 pub(crate) fn pending_supplements(
+    sbom: &Sbom,
     coverage: &[Coverage],
     context: &Context<'_>,
     source: &dyn AdvisorySource,
 ) -> Vec<Problem> {
-    let (cpe, has_distro) = (CPE.label(), context.distro.is_some());
-    let uses_nvd =
-        coverage.iter().any(|it| it.scope == cpe) || has_distro && context.uses_nvd_for_os;
-    let supplements = [
-        ("eol", has_distro, "the end-of-life status of the release is unknown"),
-        (
-            "osv",
-            coverage.iter().any(|it| it.scope == "go"),
-            "advisories that name Go modules along with other packages may be missing",
-        ),
-        (
-            "nvd-overrides",
-            uses_nvd && !source.is_pending("nvd"),
-            "CVEs that NVD has not analyzed may be missing",
-        ),
-    ];
-    let pending =
-        supplements.into_iter().filter(|(feed, is_used, _)| *is_used && source.is_pending(feed));
-    let gap = |(feed, _, effect)| {
+    let gap = |feed: &str, effect: &str| {
         let what = format!("the {feed} feed has not been downloaded yet: {effect}");
         Problem::error("feed_missing", "", what)
     };
-    pending.map(gap).collect()
+
+    let mut gaps = Vec::new();
+    if context.distro.is_some() && source.is_pending("eol") {
+        gaps.push(gap("eol", "the end-of-life status of the release is unknown"));
+    }
+
+    let fips = context.distro.and_then(|distro| distro.channels.fips.first());
+    if let Some(feed) = fips.and_then(|scope| source.pending_supplement(scope))
+        && crate::has_fips_builds(sbom)
+    {
+        gaps.push(gap(&format!("complete {feed}"), "the advisories for FIPS builds are missing"));
+    }
+
+    let matched = coverage.iter().filter(|it| it.fetched.is_some());
+    let scopes = matched.map(|it| Scope::of_label(&it.scope));
+    for scope in scopes.chain(context.uses_nvd_for_os.then_some(Scope::Cpe)) {
+        let effect = match scope {
+            Scope::Cpe => "CVEs that NVD has not analyzed may be missing",
+            Scope::Ecosystem { .. } => "GitHub's advisories and the malware records are missing",
+            Scope::Distro { .. } => "the advisories of additional repositories are missing",
+        };
+        gaps.extend(source.pending_supplement(&scope).map(|feed| gap(feed, effect)));
+    }
+    gaps
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

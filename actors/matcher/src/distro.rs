@@ -168,13 +168,14 @@ const DEBIAN_CODENAMES: [(&str, &str); 9] = [
 ];
 
 /// Ubuntu LTS releases by codename (wiki.ubuntu.com/Releases), for derivatives that keep it.
-const UBUNTU_CODENAMES: [(&str, &str); 6] = [
+const UBUNTU_CODENAMES: [(&str, &str); 7] = [
     ("trusty", "14.04"),
     ("xenial", "16.04"),
     ("bionic", "18.04"),
     ("focal", "20.04"),
     ("jammy", "22.04"),
     ("noble", "24.04"),
+    ("resolute", "26.04"),
 ];
 
 /// postmarketOS releases and their Alpine base (wiki.postmarketos.org/wiki/Releases).
@@ -317,6 +318,10 @@ fn releases(family: &Family, distro: &Distro) -> Option<Vec<String>> {
     let unstable = |word: &str| distro.pretty_name.to_ascii_lowercase().contains(word);
     match family.release {
         Release::Debian => match components(version) {
+            // The feed stores a release that is newer than this program under its codename.
+            Some(parts) if is_new_debian(parts[0]) && !distro.codename.is_empty() => {
+                Some(vec![parts[0].to_owned(), distro.codename.clone()])
+            }
             Some(parts) => Some(vec![parts[0].to_owned()]),
             None if unstable("/sid") || distro.codename == "sid" => Some(vec!["sid".to_owned()]),
             None => DEBIAN_CODENAMES
@@ -355,6 +360,10 @@ fn releases(family: &Family, distro: &Distro) -> Option<Vec<String>> {
         Release::Whole => components(version).map(|_| vec![version.to_owned()]),
         Release::Rolling => Some(vec!["rolling".to_owned()]),
     }
+}
+
+fn is_new_debian(major: &str) -> bool {
+    DEBIAN_CODENAMES.iter().all(|(_, known)| known.parse::<u32>().ok() < major.parse().ok())
 }
 
 /// `15.6`, `15-SP6` and `15 SP6` are the same release, as are `15` and `15.0`.

@@ -65,8 +65,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 pub use cache::AdvisoryCache;
-pub use channels::{has_extended_support, shows_extended_support};
-pub use coverage::{NVD_GAPS, lacks_rating};
+pub use channels::{has_extended_support, has_fips_builds, shows_extended_support};
+pub use coverage::{NVD_DATA_MISSING, lacks_rating};
 pub use dedupe::highest_epss;
 pub use headers::{KERNEL_HEADERS, KERNEL_HEADERS_SUPPRESSED};
 pub use incremental::DataChanges;
@@ -79,7 +79,7 @@ pub use vex::attached::AttachedVex;
 
 /// Version of the matching rules, and part of the cache key for results. Increment it whenever the
 /// same inputs would produce a different result.
-pub const RULES_VERSION: &str = "12";
+pub const RULES_VERSION: &str = "13";
 
 #[derive(Debug, Clone, Default)]
 pub struct MatchOptions {

@@ -1,7 +1,9 @@
 //! Severities for findings whose own records are unrated.
 //!
 //! Debian and Alpine leave most vulnerabilities unrated, so a severity policy would pass them all.
-//! Language ecosystem databases, especially GHSA, often rate the same CVE.
+//! The first of these sources that has a rating decides: osv.dev's record for Alpine, NVD's record,
+//! and the records of language ecosystems. A scan that fetches them in this order can therefore
+//! stop early, and still get the severity that a complete database gives.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, HashMap};
@@ -22,7 +24,9 @@ const NVD: &str = "nvd";
 /// The combined data of all records for one CVE.
 #[derive(Debug, Default)]
 pub(crate) struct Assessment {
-    severities: Vec<Severity>,
+    /// The ratings in NVD's record, which include those of the CNA and of CISA.
+    nvd: Vec<Severity>,
+    others: Vec<Severity>,
     is_rejected: bool,
 }
 
@@ -31,12 +35,20 @@ pub(crate) struct Ratings<'a> {
     source: &'a dyn AdvisorySource,
     shelf: &'a AdvisoryCache,
     known: HashMap<String, Arc<Assessment>>,
+    /// The CVEs of findings that needed a rating from NVD.
+    pub(crate) unrated: BTreeSet<String>,
     pub(crate) problems: BTreeSet<Problem>,
 }
 
 impl<'a> Ratings<'a> {
     pub(crate) fn new(source: &'a dyn AdvisorySource, shelf: &'a AdvisoryCache) -> Self {
-        Self { source, shelf, known: HashMap::new(), problems: BTreeSet::new() }
+        Self {
+            source,
+            shelf,
+            known: HashMap::new(),
+            unrated: BTreeSet::new(),
+            problems: BTreeSet::new(),
+        }
     }
 
     /// Adds the severities of other records for the finding's CVEs. An unrated finding gets the
@@ -48,19 +60,49 @@ impl<'a> Ratings<'a> {
         if is_rated && finding.severities.iter().any(|statement| statement.score.is_some()) {
             return;
         }
+
         let mut lent: Vec<Severity> = Vec::new();
+        let mut deciding: Vec<Severity> = Vec::new();
         for cve in &finding.cves {
-            lent.extend(self.of(cve).severities.iter().cloned());
-        }
-        if lent.is_empty() {
-            return;
+            let assessment = self.of(cve);
+            lent.extend(assessment.nvd.iter().chain(&assessment.others).cloned());
+            if !is_rated {
+                deciding.extend(self.deciding(cve, &finding.scope, &assessment));
+            }
         }
         if is_rated {
             lent.retain(|statement| statement.source == NVD && statement.score.is_some());
         }
-        lent.sort_by_key(|statement| Reverse(severity::rank(statement)));
+
+        for ratings in [&mut lent, &mut deciding] {
+            ratings.sort_by_key(|statement| Reverse(severity::rank(statement)));
+        }
         finding.severities.extend(lent);
         finding.severity = severity::decide(&mut finding.severities);
+
+        let rank = severity::decide(&mut deciding);
+        if let Some(first) = deciding.into_iter().next() {
+            finding.severities.retain(|statement| *statement != first);
+            finding.severities.insert(0, first);
+            finding.severity = rank;
+        }
+    }
+
+    /// Returns the ratings of the first source that rates the CVE.
+    fn deciding(&mut self, cve: &str, scope: &Scope, assessment: &Assessment) -> Vec<Severity> {
+        if matches!(scope, Scope::Distro { id, .. } if id == "alpine") {
+            let mut ratings = self.read(&format!("ALPINE-{cve}")).others.clone();
+            severity::decide(&mut ratings);
+
+            // osv.dev copies its vector from NVD's record, which also names the vector's author.
+            if let Some(copy) = ratings.first() {
+                let original = assessment.nvd.iter().find(|it| it.value == copy.value);
+                return vec![original.unwrap_or(copy).clone()];
+            }
+        }
+
+        self.unrated.insert(cve.to_owned());
+        if assessment.nvd.is_empty() { assessment.others.clone() } else { assessment.nvd.clone() }
     }
 
     fn of(&mut self, cve: &str) -> Arc<Assessment> {
@@ -91,7 +133,9 @@ impl<'a> Ratings<'a> {
         self.shelf.ratings(cve, || match source.by_id(cve) {
             Ok(records) => {
                 let is_rejected = is_rejected(cve, &records);
-                (Assessment { severities: statements(records), is_rejected }, true)
+                let (nvd, others) =
+                    records.into_iter().partition(|it| it.vulnerability.driver == NVD);
+                (Assessment { nvd: statements(nvd), others: statements(others), is_rejected }, true)
             }
             Err(error) => {
                 let code = "advisory_data_unreadable";

@@ -2,12 +2,13 @@
 
 use std::collections::HashMap;
 
-use kedge_artifact::advisory::{Affected, Range, RangeKind, Scope, Verdict};
+use kedge_artifact::advisory::{Affected, Level, Range, RangeKind, Scope, Verdict};
 use kedge_artifact::package::{Package, PackageDetails};
+use kedge_artifact::rpm_module::{self, UNKNOWN_STREAM};
 use kedge_version::{Options, Scheme, VersionError, ranges};
 
 use crate::matchers::kinds::{self, Data, Naming};
-use crate::matchers::{Context, Lookup};
+use crate::matchers::{Context, Lookup, os};
 
 /// The position of a version relative to a row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -360,13 +361,23 @@ fn module_fits(row: &Affected, package: &Package) -> bool {
         | PackageDetails::Program { .. } => None,
     };
     match (row.qualifiers.module.as_deref(), label) {
+        (Some(UNKNOWN_STREAM), _) => {
+            let installed = if row.level == Level::Source {
+                os::source_version(package)
+            } else {
+                &package.version
+            };
+            match row.fix.versions.first() {
+                Some(fixed) => rpm_module::may_share_stream(fixed, installed, label),
+                // "Not affected" in one stream must not suppress the findings of another.
+                None => row.verdict != Verdict::Unaffected && rpm_module::is_modular(installed),
+            }
+        }
         (None, _) | (_, None) | (Some(""), Some("")) => true,
         (Some(""), Some(_)) => false,
         // RPMs from Oracle's default module streams have no label.
         (Some(_), Some("")) => matches!(&row.scope, Scope::Distro { id, .. } if id == "oracle"),
-        (Some(wanted), Some(label)) => {
-            label.strip_prefix(wanted).is_some_and(|rest| rest.is_empty() || rest.starts_with(':'))
-        }
+        (Some(wanted), Some(label)) => rpm_module::label_fits(wanted, label),
     }
 }
 

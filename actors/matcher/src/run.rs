@@ -1,7 +1,7 @@
 //! The matching pipeline for one SBOM.
 
 use std::cmp::Reverse;
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 
 use kedge_artifact::advisory::{AdvisorySource, SeverityRank};
 use kedge_artifact::finding::{Finding, Matches, Suppressed};
@@ -42,6 +42,21 @@ impl Matching<'_> {
             run.add(package, owner, &plan);
         }
         run.finish(&setting.problems)
+    }
+
+    /// Returns the CVEs of the findings whose severity depends on NVD, because their own feeds do
+    /// not rate them.
+    #[must_use]
+    pub fn cves_to_rate(&self) -> BTreeSet<String> {
+        let setting = ImageSetup::of(self);
+        let context = setting.context(self);
+        let mut run = Run::new(self, &context);
+        for PlannedPackage { package, owner, plan } in planned(self.sbom, &context) {
+            run.add(package, owner, &plan);
+        }
+
+        let cves = run.findings.into_iter().flat_map(|finding| finding.cves);
+        cves.filter(|cve| run.ratings.unrated.contains(cve)).collect()
     }
 }
 
@@ -296,14 +311,16 @@ impl<'a> Run<'a> {
         }
         problems.extend(headers::remark(&self.sbom.packages));
         problems.extend(go_by_version(self.sbom, &self.findings));
-        if self.source.pending_feed(&CPE).is_some() {
-            problems.extend(coverage::until_nvd_arrives(&self.findings, self.context));
-        } else {
-            problems.extend(coverage::pending_ratings(&self.findings, self.source));
-        }
+        problems.extend(coverage::unfixed_without_nvd(self.context, self.source));
+        problems.extend(coverage::pending_ratings(&self.findings, self.source));
         let (coverage, mut uncovered) = self.coverage.finish(self.sbom, self.source);
         problems.append(&mut uncovered);
-        problems.extend(coverage::pending_supplements(&coverage, self.context, self.source));
+        problems.extend(coverage::pending_supplements(
+            self.sbom,
+            &coverage,
+            self.context,
+            self.source,
+        ));
         let findings = in_order(self.findings, |finding| (order(finding), ""));
         let suppressed =
             in_order(self.suppressed, |taken| (order(&taken.finding), taken.rule.as_str()));

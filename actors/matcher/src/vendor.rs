@@ -31,9 +31,9 @@ const VERSION_MARKS: [&str; 6] = ["pgdg", ".remi", ".ngx", "nodesource", "deb.su
 /// Vendors put the codename into the version (`1.27.0-2~bookworm`). Debian has used numbers instead
 /// since jessie (`+deb12u1`, `~bpo12+1`). Ubuntu packages that do contain a codename have an Ubuntu
 /// maintainer.
-const CODENAMES: [&str; 10] = [
+const CODENAMES: [&str; 11] = [
     "stretch", "buster", "bullseye", "bookworm", "trixie", "forky", "bionic", "focal", "jammy",
-    "noble",
+    "noble", "resolute",
 ];
 
 /// Parts of the RPM `Vendor` tag of distributions, in lower case.

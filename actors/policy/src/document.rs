@@ -55,6 +55,15 @@ impl PolicyDocument {
         rules.any(|rule| rule.gate.eq_ignore_ascii_case("secret_scans"))
     }
 
+    /// Returns true if a rule compares CVSS scores, which needs NVD's data for every finding.
+    #[must_use]
+    pub fn needs_cvss(&self) -> bool {
+        let rules = self.rule_sets.iter().flat_map(|set| &set.rules);
+        let mut params = rules.flat_map(|rule| &rule.params);
+        params
+            .any(|it| it.name.to_ascii_lowercase().contains("cvss") && !it.value.trim().is_empty())
+    }
+
     /// Returns true if a rule needs checksums of files that the catalogers do not read.
     #[must_use]
     pub fn needs_checksums(&self) -> bool {

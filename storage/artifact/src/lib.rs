@@ -29,6 +29,7 @@ pub mod problem;
 pub mod provenance;
 pub mod purl;
 pub mod reference;
+pub mod rpm_module;
 pub mod sbom;
 pub mod text;
 pub mod time;

@@ -5,6 +5,7 @@ use super::builder::{BuildError, GenerationBuilder, origin_of};
 use super::part::{Origin, PartBuilder};
 use super::{Dataset, DatasetError, Part, RETIRED};
 use crate::parse::Item;
+use crate::skips::StatementCounts;
 use kedge_artifact::advisory::Scope;
 use kedge_artifact::time::Timestamp;
 use std::collections::BTreeSet;
@@ -60,7 +61,14 @@ impl Dataset {
             let Some(origin) = origin_of(self.manifest(), driver, old) else { continue };
             let (rows, _) = kept.get_or_insert_with(|| {
                 let rows = PartBuilder::new(Origin::of_segment(driver, &retired));
-                (rows, Origin { document: retired.clone(), ..origin })
+                (
+                    rows,
+                    Origin {
+                        document: retired.clone(),
+                        statements: StatementCounts::default(),
+                        ..origin
+                    },
+                )
             });
             self.each_advisory(part, &mut |mut advisory| {
                 advisory.affected.retain(|row| !current.contains(&row.scope));

@@ -236,6 +236,17 @@ impl AdvisorySource for Dataset {
         self.manifest().pending_feed(scope)
     }
 
+    fn pending_supplement(&self, scope: &Scope) -> Option<&str> {
+        self.manifest().pending_supplement(scope)
+    }
+
+    fn is_rating_pending(&self, cve: &str) -> bool {
+        let is_from_nvd = |record: &Advisory| record.vulnerability.driver == "nvd";
+        self.pending_feed(&Scope::Cpe).is_some()
+            && !self.manifest().has_nvd_year(cve)
+            && !self.by_id(cve).is_ok_and(|records| records.iter().any(is_from_nvd))
+    }
+
     fn is_pending(&self, feed: &str) -> bool {
         self.manifest().missing.iter().any(|missing| missing.driver == feed)
     }

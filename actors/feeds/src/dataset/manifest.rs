@@ -3,7 +3,8 @@
 
 use super::{DatasetError, NORMALIZER_VERSION, damaged};
 use crate::limits;
-use crate::source::{SOURCES, Source};
+use crate::skips::StatementCounts;
+use crate::source::{SOURCES, Source, nvd_document, nvd_year, single_release};
 use kedge_artifact::advisory::Scope;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::time::Timestamp;
@@ -64,6 +65,22 @@ pub struct DriverManifest {
     pub inputs: Vec<InputManifest>,
 }
 
+impl DriverManifest {
+    /// Returns the sum of the documents' statements.
+    #[must_use]
+    pub fn statements(&self) -> StatementCounts {
+        let mut sum = StatementCounts::default();
+        self.inputs.iter().for_each(|input| sum.add(&input.statements));
+        sum
+    }
+
+    /// Returns a warning if the share of skipped statements in a document has recently jumped.
+    #[must_use]
+    pub fn format_warning(&self, now: Timestamp) -> Option<String> {
+        self.inputs.iter().find_map(|it| it.statements.jump.as_ref()?.warning(&it.document, now))
+    }
+}
+
 /// One document in a manifest.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InputManifest {
@@ -83,6 +100,8 @@ pub struct InputManifest {
     pub rows: u64,
     /// Number of unusable records.
     pub skipped: u64,
+    #[serde(default, skip_serializing_if = "StatementCounts::is_empty")]
+    pub statements: StatementCounts,
     /// For a document that is updated from a list of recent changes: the time of the newest change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub changed_until: Option<Timestamp>,
@@ -208,6 +227,29 @@ impl Manifest {
             let source = Source::named(&missing.driver)?;
             source.is_required_for(&missing.document, scope).then_some(source.name)
         })
+    }
+
+    /// Returns the name of a feed that lacks a document with further findings for `scope`.
+    #[must_use]
+    pub fn pending_supplement(&self, scope: &Scope) -> Option<&'static str> {
+        // Only Ubuntu's archives list FIPS builds.
+        if let Scope::Distro { version, channel, .. } = scope
+            && channel.starts_with("fips")
+        {
+            let mut releases = self.inputs().filter_map(|(_, it)| single_release(&it.document));
+            return releases.any(|release| release == *version).then_some("ubuntu");
+        }
+
+        self.missing.iter().find_map(|missing| {
+            let source = Source::named(&missing.driver)?;
+            source.supplements(&missing.document, scope).then_some(source.name)
+        })
+    }
+
+    /// Returns true if the generation has NVD's file for the year of a CVE.
+    #[must_use]
+    pub fn has_nvd_year(&self, cve: &str) -> bool {
+        nvd_year(cve).is_some_and(|year| self.input("nvd", &nvd_document(year)).is_some())
     }
 
     #[must_use]

@@ -5,6 +5,7 @@ use super::builder::BuildError;
 use super::sort::Sorter;
 use super::{InputManifest, NORMALIZER_VERSION, Part, ScopeCount, record, sort_key};
 use crate::parse::Item;
+use crate::skips::StatementCounts;
 use crate::source::Source;
 use crate::{limits, text};
 use kedge_artifact::advisory::{Advisory, EndOfLife, Epss, Kev, Scope};
@@ -26,6 +27,7 @@ pub struct Origin {
     pub digest: String,
     /// See [`InputManifest::changed_until`].
     pub changed_until: Option<Timestamp>,
+    pub statements: StatementCounts,
 }
 
 impl Origin {
@@ -40,6 +42,7 @@ impl Origin {
             bytes: input.bytes,
             digest: input.digest.clone(),
             changed_until: input.changed_until,
+            statements: input.statements.clone(),
         }
     }
 
@@ -64,6 +67,7 @@ impl Origin {
             rows: part.rows,
             skipped: part.skipped,
             changed_until: self.changed_until,
+            statements: self.statements.clone(),
             segment: None,
         }
     }

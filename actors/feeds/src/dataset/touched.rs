@@ -20,10 +20,8 @@ pub fn touched(
     new: &Dataset,
     matters: ScoreFilter<'_>,
 ) -> Result<Option<BTreeSet<String>>, DatasetError> {
-    let pending = |dataset: &Dataset| -> BTreeSet<String> {
-        dataset.manifest().missing.iter().map(|missing| missing.driver.clone()).collect()
-    };
-    if old.coverage_all().keys().ne(new.coverage_all().keys()) || pending(old) != pending(new) {
+    let has_same_gaps = old.manifest().missing == new.manifest().missing;
+    if old.coverage_all().keys().ne(new.coverage_all().keys()) || !has_same_gaps {
         // The set of covered scopes changed, so packages are now looked up in different scopes.
         return Ok(None);
     }

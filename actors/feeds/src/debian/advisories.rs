@@ -31,7 +31,7 @@ struct Entry<'a> {
     title: &'a str,
     cves: Vec<String>,
     /// Release, package, and fixed version or status.
-    fixes: Vec<(&'static str, &'a str, &'a str)>,
+    fixes: Vec<(&'a str, &'a str, &'a str)>,
 }
 
 pub(crate) fn parse(
@@ -83,10 +83,7 @@ fn notice(driver: &str, entry: Entry<'_>) -> Advisory {
     Advisory { vulnerability, affected: Vec::new() }
 }
 
-fn row(
-    entry: &Entry<'_>,
-    &(release, package, version): &(&'static str, &str, &str),
-) -> Option<Affected> {
+fn row(entry: &Entry<'_>, &(release, package, version): &(&str, &str, &str)) -> Option<Affected> {
     let scope = record::distro("debian", release, "");
     let open = |state| Some(record::open(&scope, package, Level::Source, state));
     match version {
@@ -132,7 +129,10 @@ fn entries<'a>(document: &'a str, out: &mut Output<'_>) -> Vec<Entry<'a>> {
         if let Some(ids) = content.strip_prefix('{') {
             entry.cves.extend(record::cves(ids.trim_end_matches('}').split_whitespace()));
         } else if content.starts_with('[') {
-            entry.fixes.extend(fix(content));
+            match fix(content) {
+                Some(fix) => entry.fixes.push(fix),
+                None => out.omit("unknown_line"),
+            }
         }
     }
     entries
@@ -165,7 +165,7 @@ fn day(text: &str) -> Option<Timestamp> {
 }
 
 /// Parses a line such as `[bookworm] - rails 2:6.1.7-3 (medium)`.
-fn fix(content: &str) -> Option<(&'static str, &str, &str)> {
+fn fix(content: &str) -> Option<(&str, &str, &str)> {
     let (codename, rest) = content.strip_prefix('[')?.split_once(']')?;
     let mut words = rest.trim_start().strip_prefix('-')?.split_whitespace();
     let (package, version) = (words.next()?, words.next()?);

@@ -136,6 +136,7 @@ pub(crate) fn parse(
 }
 
 fn report_skipped(left_out: usize, out: &mut Output<'_>) {
+    out.statements.skip(crate::skips::AMBIGUOUS_PRODUCT, left_out);
     if left_out > 0 {
         let noun = if left_out == 1 { "name or condition" } else { "names or conditions" };
         let message = format!("{left_out} product {noun} cannot be converted to rows");

@@ -14,6 +14,8 @@ pub(super) enum VersionCondition {
     UpTo(String),
     /// This version is affected (kernels, unless they have a live patch).
     Exactly(String),
+    /// The lower bound of another condition. By itself, it affects no version.
+    After(String),
     /// Every version is affected.
     Always,
     /// No version is affected.

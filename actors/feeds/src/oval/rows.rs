@@ -14,6 +14,8 @@ pub(super) struct Reader<'a> {
     pub(super) dialect: Dialect,
     /// The release to use if definitions do not name one.
     pub(super) release: Option<String>,
+    /// Set if the document has only one release of SLES.
+    pub(super) service_pack: Option<String>,
 }
 
 /// The key by which tests are grouped into rows.
@@ -117,6 +119,10 @@ impl Reader<'_> {
     /// each other's documents, but with incomplete data.
     fn covers(&self, scope: &Scope) -> bool {
         let Scope::Distro { id, version, .. } = scope else { return false };
+        if let Some(service_pack) = &self.service_pack {
+            return id == "sles" && version == service_pack;
+        }
+
         let family = match self.document {
             name if name.starts_with("suse.linux.enterprise.server.") => "sles",
             name if name.starts_with("suse.") => "sle-micro",
@@ -144,8 +150,10 @@ impl Reader<'_> {
         id: &str,
     ) -> Vec<Affected> {
         let (scope, name, level) = (&key.scope, key.name, self.level());
-        let never = definition.patchable.trim().eq_ignore_ascii_case("not applicable");
-        if never || tests.keys().all(|conditions| **conditions == VersionCondition::Never) {
+        let is_start = |it: &&VersionCondition| {
+            matches!(it, VersionCondition::Never | VersionCondition::After(_))
+        };
+        if tests.keys().all(is_start) {
             return vec![record::unaffected(scope, name, level)];
         }
         // Architectures matter only where they have different versions.
@@ -162,6 +170,9 @@ impl Reader<'_> {
             let conditions: Vec<&VersionCondition> =
                 tests.iter().filter(here).map(|(conditions, _)| *conditions).collect();
             for mut row in versions(scope, name, level, &conditions, build) {
+                if self.dialect == Dialect::AzureLinux {
+                    row.ranges[0].introduced = conditions.iter().find_map(|it| lower_bound(it));
+                }
                 if self.dialect == Dialect::Oracle {
                     row.qualifiers.module = Some(key.module.to_owned());
                     row.fix.advisory = id.to_owned();
@@ -180,12 +191,19 @@ impl Reader<'_> {
     }
 }
 
+/// Returns `0:1.19.0` for Microsoft's "greater than `0:1.19.0.cm2`".
+fn lower_bound(condition: &VersionCondition) -> Option<String> {
+    let VersionCondition::After(bound) = condition else { return None };
+    let (version, _) = bound.rsplit_once(".cm").or(bound.rsplit_once(".azl"))?;
+    (version != "0:0.0.0" && streams::is_version(version)).then(|| version.to_owned())
+}
+
 fn check(test: &Test) -> Result<(), String> {
     let version = match &test.condition {
         VersionCondition::Before(version)
         | VersionCondition::UpTo(version)
         | VersionCondition::Exactly(version) => streams::is_version(version),
-        VersionCondition::Always | VersionCondition::Never => true,
+        VersionCondition::Always | VersionCondition::Never | VersionCondition::After(_) => true,
     };
     match version && text::is_word(&test.name, limits::NAME_CHARS) {
         true => Ok(()),
@@ -216,7 +234,8 @@ fn versions(
             VersionCondition::Always => {
                 rows.push(record::open(scope, name, level, FixState::NotFixed))
             }
-            VersionCondition::Never | VersionCondition::Exactly(_) => {}
+            VersionCondition::Never | VersionCondition::After(_) | VersionCondition::Exactly(_) => {
+            }
         }
     }
     for (index, range) in streams::ranges(&fixes, false) {
@@ -241,6 +260,7 @@ fn last_patched<'a>(condition: impl Iterator<Item = &'a VersionCondition>) -> Op
         VersionCondition::Before(_)
         | VersionCondition::UpTo(_)
         | VersionCondition::Always
+        | VersionCondition::After(_)
         | VersionCondition::Never => None,
     };
     condition.filter_map(exact).max_by(|a, b| streams::compare(a, b))
@@ -265,6 +285,7 @@ fn build_after<'a>(
         | VersionCondition::UpTo(_)
         | VersionCondition::Exactly(_)
         | VersionCondition::Always
+        | VersionCondition::After(_)
         | VersionCondition::Never => None,
     };
     let fixes = grouped.iter().filter(built).flat_map(|(_, tests)| tests.keys().copied());

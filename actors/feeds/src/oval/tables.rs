@@ -100,7 +100,7 @@ impl Tables {
                 ("version", _) => State::Version(text),
                 ("evr", "greater than") if text == ANY => State::Package(VersionCondition::Always),
                 // `postfix was already fixed`: true for versions that were never vulnerable.
-                ("evr", "greater than") => State::Package(VersionCondition::Never),
+                ("evr", "greater than") => State::Package(VersionCondition::After(text)),
                 ("evr", "greater than or equal") => State::Since,
                 ("evr", "less than or equal") => State::Package(VersionCondition::UpTo(text)),
                 ("evr", "equals") => State::Package(VersionCondition::Exactly(text)),

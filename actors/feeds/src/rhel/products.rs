@@ -1,8 +1,10 @@
 //! Resolves the product IDs of a CSAF document to packages and releases.
 
 use super::Id;
+use crate::skips::OTHER_PRODUCT;
 use crate::{limits, record, text};
-use kedge_artifact::advisory::Scope;
+use kedge_artifact::advisory::{Level, Scope};
+use kedge_artifact::rpm_module::{UNKNOWN_STREAM, is_modular};
 use packageurl::PackageUrl;
 use serde::Deserialize;
 use std::collections::HashMap;
@@ -63,11 +65,14 @@ struct FullProductName<'a> {
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Package {
     pub(super) name: String,
-    pub(super) source: bool,
+    /// `None` if the package URL has no architecture.
+    pub(super) level: Option<Level>,
     /// Includes the epoch. Empty if the statement applies to all versions.
     pub(super) version: String,
-    /// `name:stream`, or empty for a non-modular package.
+    /// `name:stream`, [`UNKNOWN_STREAM`], or empty for a non-modular package.
     pub(super) module: String,
+    /// Set if the product is a whole module, which stands for the source package of the same name.
+    pub(super) module_version: Option<u64>,
     /// Set only for builds that are numbered differently from other builds of the same fix.
     pub(super) architecture: String,
 }
@@ -75,6 +80,8 @@ pub(super) struct Package {
 enum ResolvedProduct {
     Release(Scope),
     Package(Package),
+    /// Another platform, or a component that is not installed as a system package.
+    Other,
 }
 
 /// The products of one document.
@@ -90,12 +97,9 @@ impl<'a> Products<'a> {
         while let Some(branch) = waiting.pop() {
             waiting.extend(&branch.branches);
             let Some(product) = &branch.product else { continue };
-            let Some(helper) = &product.product_identification_helper else { continue };
-            let release =
-                helper.cpe.as_ref().and_then(|cpe| release(&cpe.0)).map(ResolvedProduct::Release);
-            let package = || helper.purl.as_ref().and_then(|purl| package(&purl.0));
-            if let Some(found) = release.or_else(|| package().map(ResolvedProduct::Package)) {
-                known.insert(product.product_id.0.as_ref(), found);
+            let helper = product.product_identification_helper.as_ref();
+            if let Some(resolved) = helper.and_then(Helper::resolve) {
+                known.insert(product.product_id.0.as_ref(), resolved);
             }
         }
         let part = |relationship: &'a Relationship<'a>| {
@@ -107,17 +111,40 @@ impl<'a> Products<'a> {
         Self { known, parts: tree.relationships.iter().map(part).collect() }
     }
 
-    /// Returns the release and package for a product ID, or `None` for other products.
-    pub(super) fn find(&self, id: &str) -> Option<(&Scope, &Package)> {
-        let (part, mut whole) = *self.parts.get(id)?;
-        let ResolvedProduct::Package(package) = self.known.get(part)? else { return None };
+    /// Returns the release and package for a product ID, or the reason to skip the product.
+    pub(super) fn find(&self, id: &str) -> Result<(&Scope, &Package), &'static str> {
+        const UNKNOWN: &str = "unknown_product";
+
+        let (part, mut whole) = self.parts.get(id).copied().unwrap_or((id, id));
         for _ in 0..STEPS {
-            if let Some(ResolvedProduct::Release(scope)) = self.known.get(whole) {
-                return Some((scope, package));
-            }
-            whole = self.parts.get(whole)?.1;
+            let Some((_, outer)) = self.parts.get(whole) else { break };
+            whole = outer;
         }
-        None
+
+        let ResolvedProduct::Release(scope) = self.known.get(whole).ok_or(UNKNOWN)? else {
+            return Err(OTHER_PRODUCT);
+        };
+        let ResolvedProduct::Package(package) = self.known.get(part).ok_or(UNKNOWN)? else {
+            return Err(OTHER_PRODUCT);
+        };
+        Ok((scope, package))
+    }
+}
+
+impl Helper<'_> {
+    /// Returns `None` if the identifier has an unknown form.
+    fn resolve(&self) -> Option<ResolvedProduct> {
+        let cpe = self.cpe.as_ref().map_or("", |cpe| &cpe.0);
+        let purl = self.purl.as_ref().map_or("", |purl| &purl.0);
+        if let Some(scope) = release(cpe) {
+            return Some(ResolvedProduct::Release(scope));
+        }
+
+        let is_ignored =
+            ["-debuginfo", "-debugsource", "flatpak"].iter().any(|it| purl.contains(it));
+        let is_other = cpe.starts_with("cpe:/")
+            || purl.starts_with("pkg:") && (is_ignored || !purl.starts_with("pkg:rpm/"));
+        package(purl).map(ResolvedProduct::Package).or(is_other.then_some(ResolvedProduct::Other))
     }
 }
 
@@ -178,12 +205,37 @@ fn package(purl: &str) -> Option<Package> {
         return None;
     }
     let architecture = qualifier("arch");
-    let source = matches!(architecture, "src" | "source");
+    let mut level = match architecture {
+        "" => None,
+        "src" | "source" => Some(Level::Source),
+        _ => Some(Level::Binary),
+    };
+
+    let build = purl.version().and_then(module_build);
+    if let Some((stream, _)) = build {
+        module = format!("{name}:{stream}");
+        level = Some(Level::Source);
+    } else if module.is_empty() && is_modular(&version) {
+        UNKNOWN_STREAM.clone_into(&mut module);
+    }
+    let module_version = build.map(|(_, version)| version);
+
     // "Alternative enterprise Linux": the same fix, with separate version numbers for one
     // architecture.
-    let apart = version.contains(".ael") && !source;
+    let apart = version.contains(".ael") && level == Some(Level::Binary);
     let architecture = if apart { architecture.to_owned() } else { String::new() };
-    Some(Package { name, source, version, module, architecture })
+    Some(Package { name, level, version, module, module_version, architecture })
+}
+
+/// Returns the stream and version of a module build such as `3.9-8100020240826142629.d47b87a4`.
+fn module_build(version: &str) -> Option<(&str, u64)> {
+    let (stream, release) = version.rsplit_once('-')?;
+    let (number, context) = release.split_once('.')?;
+
+    // The number is a platform version followed by a timestamp with 14 digits.
+    let is_build =
+        number.len() > 14 && context.len() == 8 && context.bytes().all(|it| it.is_ascii_hexdigit());
+    Some((stream, number.parse().ok().filter(|_| is_build)?))
 }
 
 #[cfg(test)]
@@ -213,7 +265,7 @@ mod tests {
             "pkg:rpm/redhat/httpd@2.4.37-65.module%2Bel8.10.0%2B1?arch=src&rpmmod=httpd:2.4:81:48",
         );
         let found = found.unwrap();
-        assert_eq!((found.name.as_str(), found.source), ("httpd", true));
+        assert_eq!((found.name.as_str(), found.level), ("httpd", Some(Level::Source)));
         assert_eq!(found.version, "0:2.4.37-65.module+el8.10.0+1");
         assert_eq!(found.module, "httpd:2.4");
         let plain = package("pkg:rpm/redhat/openssl@3.0.7-27.el9?arch=s390x&epoch=1").unwrap();

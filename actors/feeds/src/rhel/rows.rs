@@ -1,112 +1,30 @@
 //! Converts the product statuses of one CVE to rows.
 
-use super::products::Products;
-use super::{Flaw, Id, Remediation};
+use super::Remediation;
+use super::ratings::Ratings;
+use super::statements::{Group, Key, PackageStatus, Statements};
 use crate::{record, streams, text};
-use kedge_artifact::advisory::{Affected, FixState, Level, Range, Scope, Verdict};
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use kedge_artifact::advisory::{Affected, FixState, Level, Range, Scope, Severity, Verdict};
+use kedge_artifact::rpm_module::{self, UNKNOWN_STREAM};
+use std::collections::BTreeSet;
 
-/// The package that a status applies to.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct Key<'a> {
-    scope: &'a Scope,
-    module: &'a str,
-    source: bool,
-    name: &'a str,
-    architecture: &'a str,
-}
-
-/// The packages of a release that are built and fixed together.
-type Group<'a> = (&'a Scope, &'a str);
-
-impl<'a> Key<'a> {
-    fn group(&self) -> Group<'a> {
-        (self.scope, self.module)
-    }
-}
-
-/// The statuses of one package, in order of precedence. A package that is unfixed anywhere in a
-/// release counts as unfixed, even if parts of it are fixed.
-#[derive(Default)]
-struct PackageStatus<'a> {
-    open: Option<FixState>,
-    fixes: Vec<(&'a str, Option<&'a Remediation<'a>>)>,
-    undecided: bool,
-}
-
-impl PackageStatus<'_> {
-    fn is_clean(&self) -> bool {
-        self.open.is_none() && self.fixes.is_empty() && !self.undecided
-    }
-}
-
-type Statements<'a> = BTreeMap<Key<'a>, PackageStatus<'a>>;
-
-/// Returns the rows for a CVE.
-pub(super) fn of(flaw: &Flaw<'_>, products: &Products<'_>) -> Result<Vec<Affected>, String> {
-    let statements = statements(flaw, products);
-    let bad = |(version, _): &&(&str, Option<&Remediation<'_>>)| !streams::is_version(version);
-    if let Some((version, _)) =
-        statements.values().flat_map(|package_status| &package_status.fixes).find(bad)
-    {
+/// Returns the rows for a CVE, each with its ratings.
+pub(super) fn of<'a>(
+    statements: &Statements<'a>,
+    ratings: &Ratings<'a>,
+) -> Result<Vec<(Vec<Severity>, Affected)>, String> {
+    let mut fixes = statements.values().flat_map(|status| &status.fixes);
+    if let Some((version, _)) = fixes.find(|(version, _)| !streams::is_version(version)) {
         return Err(format!("invalid version '{}'", text::line(version, 40)));
     }
-    let repeated = RedundancyFilter::new(&statements);
-    let mut rows = Vec::new();
-    for (key, package_status) in &statements {
-        if !repeated.is_redundant(key, package_status) {
-            rows.extend(rows_of(key, package_status));
-        }
-        rows.extend(without_support(key, package_status, &statements));
-    }
-    Ok(rows)
-}
 
-fn statements<'a>(flaw: &'a Flaw<'a>, products: &'a Products<'a>) -> Statements<'a> {
-    let mut errata: HashMap<&Id<'_>, &Remediation<'_>> = HashMap::new();
-    let mut states: HashMap<&Id<'_>, FixState> = HashMap::new();
-    for remedy in &flaw.remediations {
-        let state = match (remedy.category.as_ref(), remedy.details.as_ref()) {
-            ("vendor_fix", _) => {
-                errata.extend(remedy.product_ids.iter().map(|id| (id, remedy)));
-                continue;
-            }
-            // "Will not fix" and "Out of support scope".
-            ("no_fix_planned", _) => FixState::WontFix,
-            ("none_available", "Fix deferred") => FixState::Deferred,
-            ("none_available", _) => FixState::NotFixed,
-            _ => continue,
-        };
-        states.extend(remedy.product_ids.iter().map(|id| (id, state)));
+    let repeated = RedundancyFilter::new(statements);
+    let mut rated = Vec::new();
+    for (key, status) in statements.iter().filter(|(key, it)| !repeated.is_redundant(key, it)) {
+        let rows = rows_of(key, status).into_iter().chain(without_support(key, status, statements));
+        rated.extend(rows.map(|row| (ratings.of(&status.products), row)));
     }
-    let mut statements = Statements::new();
-    let mut each =
-        |ids: &'a [Id<'a>], apply: &mut dyn FnMut(&mut PackageStatus<'a>, &'a Id<'a>, &'a str)| {
-            for id in ids {
-                let Some((scope, package)) = products.find(&id.0) else { continue };
-                let key = Key {
-                    scope,
-                    module: &package.module,
-                    source: package.source,
-                    name: &package.name,
-                    architecture: &package.architecture,
-                };
-                apply(statements.entry(key).or_default(), id, &package.version);
-            }
-        };
-    let status = &flaw.product_status;
-    each(&status.known_affected, &mut |package_status, id, _| {
-        package_status.open =
-            package_status.open.or(Some(states.get(id).copied().unwrap_or(FixState::NotFixed)));
-    });
-    each(&status.fixed, &mut |package_status, id, version| {
-        if !version.is_empty() && !package_status.fixes.iter().any(|(known, _)| *known == version) {
-            package_status.fixes.push((version, errata.get(id).copied()));
-        }
-    });
-    each(&status.under_investigation, &mut |package_status, _, _| package_status.undecided = true);
-    each(&status.known_not_affected, &mut |_, _, _| {});
-    statements
+    Ok(rated)
 }
 
 impl Remediation<'_> {
@@ -133,7 +51,7 @@ impl<'a> RedundancyFilter<'a> {
             if !package_status.is_clean() {
                 with_findings.insert(key.group());
             }
-            if key.source {
+            if package_status.is_stated_source {
                 if package_status.is_clean() {
                     clean.insert(key.group());
                 }
@@ -171,53 +89,71 @@ fn rows_of(key: &Key<'_>, package_status: &PackageStatus<'_>) -> Vec<Affected> {
         return vec![row(key, key.scope, Verdict::Affected, state)];
     }
     if !package_status.fixes.is_empty() {
-        return fixes(package_status)
-            .map(|(range, remedy)| {
-                let mut row = row(key, key.scope, Verdict::Affected, FixState::Fixed);
-                row.fix.versions.extend(range.fixed.clone());
-                row.ranges = vec![range];
-                if let Some(remedy) = remedy {
-                    row.fix.advisory = remedy.erratum().to_owned();
-                    row.fix.available = remedy.date.parse().ok();
-                }
-                row
-            })
-            .collect();
+        let fixes = fixes(key, package_status).into_iter();
+        return fixes.map(|(range, remedy)| fixed_row(key, range, remedy)).collect();
     }
+    if let Some((version, remedy)) = package_status.module_fix {
+        let mut row = fixed_row(key, record::until(None), remedy);
+        row.qualifiers.module = Some(rpm_module::before(key.module, version));
+        return vec![row];
+    }
+
     let verdict =
         if package_status.undecided { Verdict::UnderInvestigation } else { Verdict::Unaffected };
     vec![row(key, key.scope, verdict, FixState::Unknown)]
 }
 
-fn fixes<'a>(
-    package_status: &PackageStatus<'a>,
-) -> impl Iterator<Item = (Range, Option<&'a Remediation<'a>>)> {
-    let versions: Vec<&str> = package_status.fixes.iter().map(|(version, _)| *version).collect();
-    let remedies: Vec<_> = package_status.fixes.iter().map(|(_, remedy)| *remedy).collect();
-    let ranges = streams::ranges(&versions, true);
-    ranges.into_iter().map(move |(index, range)| (range, remedies[index]))
+fn fixed_row(key: &Key<'_>, range: Range, remedy: Option<&Remediation<'_>>) -> Affected {
+    let mut row = row(key, key.scope, Verdict::Affected, FixState::Fixed);
+    row.fix.versions.extend(range.fixed.clone());
+    row.ranges = vec![range];
+    if let Some(remedy) = remedy {
+        row.fix.advisory = remedy.erratum().to_owned();
+        row.fix.available = remedy.date.parse().ok();
+    }
+    row
 }
 
-/// After support for a major release ends, fixes are available only through paid extended support
-/// (ELS). If the base release has no statement of its own, this returns a "will not fix" row for
-/// it, in which versions before the ELS fix are affected.
+fn fixes<'a>(
+    key: &Key<'_>,
+    status: &PackageStatus<'a>,
+) -> Vec<(Range, Option<&'a Remediation<'a>>)> {
+    let versions: Vec<&str> = status.fixes.iter().map(|(version, _)| *version).collect();
+    let mut ranges = streams::ranges(&versions, true);
+
+    // Each upstream version may be the only fix of its stream. Matching selects the stream.
+    if key.module == UNKNOWN_STREAM {
+        for (_, range) in &mut ranges {
+            range.introduced.take_if(|start| start.ends_with("-0"));
+        }
+    }
+    ranges.into_iter().map(|(index, range)| (range, status.fixes[index].1)).collect()
+}
+
+/// After support for a major release ends, Red Hat tracks it under paid extended support (ELS). If
+/// the base release has no statement of its own, this returns a row for it. A fix that only ELS has
+/// becomes "will not fix".
 fn without_support(
     key: &Key<'_>,
-    package_status: &PackageStatus<'_>,
+    status: &PackageStatus<'_>,
     statements: &Statements<'_>,
-) -> Vec<Affected> {
-    let Scope::Distro { version, channel, .. } = key.scope else { return Vec::new() };
-    if channel != "els" || package_status.fixes.is_empty() || !key.source {
-        return Vec::new();
+) -> Option<Affected> {
+    let Scope::Distro { version, channel, .. } = key.scope else { return None };
+    if channel != "els" || !key.source {
+        return None;
     }
-    let major = version.split('.').next().unwrap_or(version);
-    let base = record::distro("rhel", major, "");
+
+    let base = record::distro("rhel", version.split('.').next()?, "");
     if has_statement(statements, &Key { scope: &base, ..*key }) {
-        return Vec::new();
+        return None;
     }
+    if let Some(state) = status.open {
+        return Some(row(key, &base, Verdict::Affected, state));
+    }
+
     let mut row = row(key, &base, Verdict::Affected, FixState::WontFix);
-    row.ranges = fixes(package_status).map(|(range, _)| range).collect();
-    vec![row]
+    row.ranges = fixes(key, status).into_iter().map(|(range, _)| range).collect();
+    (!row.ranges.is_empty()).then_some(row)
 }
 
 fn has_statement<'a>(statements: &Statements<'a>, key: &Key<'a>) -> bool {

@@ -1,9 +1,7 @@
 //! Feeds for Linux distributions.
 
 use super::languages::OSV_BASE;
-use super::{
-    AMAZON_EXTRAS, Dialect, Document, Documents, Format, Paging, Repository, Source, archive,
-};
+use super::{AMAZON_EXTRAS, Dialect, Documents, Format, Paging, Repository, Source, archive};
 use crate::limits::{SMALL_DOCUMENT_BYTES, STREAM_DOCUMENT_BYTES};
 
 /// Defaults for distribution feeds.
@@ -25,7 +23,7 @@ const DISTRO: Source = Source {
 pub(super) const ALPINE: Source = Source {
     name: "alpine",
     description: "Alpine Linux fixed and rejected issues per release",
-    license: "NOASSERTION",
+    license: "CC-BY-SA-4.0",
     attribution: "Alpine Linux security team",
     is_redistributable: true,
     base_url: "https://secdb.alpinelinux.org",
@@ -184,8 +182,8 @@ pub(super) const RHEL: Source = Source {
     attribution: "Red Hat",
     is_redistributable: true,
     base_url: "https://security.access.redhat.com/data/csaf/v2",
-    // Upstream has used `vex-feed/` since 2026. Older mirrors have `vex/`.
-    documents: Documents::CsafArchive(&["vex-feed/", "vex/"]),
+    // The newer `vex-feed/` does not list the packages of a fixed module.
+    documents: Documents::CsafArchive(&["vex/", "vex-feed/"]),
     format: Format::RedHatVex,
     interval_minutes: 360,
     document_bytes_max: 4 << 30,
@@ -204,12 +202,6 @@ pub(super) const ORACLE: Source = Source {
     ..DISTRO
 };
 
-/// Defines a SUSE document with fixed vulnerabilities, and its variant that also lists unfixed ones
-/// (<https://www.suse.com/support/security/oval/>).
-const fn suse(fixed: &'static str, affected: &'static str) -> Document {
-    Document { fuller: Some(affected), ..archive(fixed, None, None) }
-}
-
 pub(super) const SLES: Source = Source {
     name: "sles",
     description: "SUSE Linux Enterprise Server and Micro, including LTSS and unfixed vulnerabilities",
@@ -218,27 +210,12 @@ pub(super) const SLES: Source = Source {
     is_redistributable: true,
     base_url: "https://ftp.suse.com/pub/projects/security/oval",
     documents: Documents::Listed(&[
-        suse(
-            "suse.linux.enterprise.server.11.xml.bz2",
-            "suse.linux.enterprise.server.11-affected.xml.bz2",
-        ),
-        suse(
-            "suse.linux.enterprise.server.12.xml.bz2",
-            "suse.linux.enterprise.server.12-affected.xml.bz2",
-        ),
-        suse(
-            "suse.linux.enterprise.server.15.xml.bz2",
-            "suse.linux.enterprise.server.15-affected.xml.bz2",
-        ),
-        suse(
-            "suse.linux.enterprise.server.16.xml.bz2",
-            "suse.linux.enterprise.server.16-affected.xml.bz2",
-        ),
-        suse(
-            "suse.linux.enterprise.micro.5.xml.bz2",
-            "suse.linux.enterprise.micro.5-affected.xml.bz2",
-        ),
-        suse("suse.linux.micro.6.xml.bz2", "suse.linux.micro.6-affected.xml.bz2"),
+        archive("suse.linux.enterprise.server.11.xml.bz2", None, None),
+        archive("suse.linux.enterprise.server.12.xml.bz2", None, None),
+        archive("suse.linux.enterprise.server.15.xml.bz2", None, None),
+        archive("suse.linux.enterprise.server.16.xml.bz2", None, None),
+        archive("suse.linux.enterprise.micro.5.xml.bz2", None, None),
+        archive("suse.linux.micro.6.xml.bz2", None, None),
     ]),
     format: Format::Oval(Dialect::Suse),
     document_bytes_max: 1 << 30,
@@ -249,12 +226,12 @@ pub(super) const OPENSUSE: Source = Source {
     name: "opensuse",
     description: "openSUSE Leap and Tumbleweed, including unfixed vulnerabilities",
     documents: Documents::Listed(&[
-        suse("opensuse.leap.15.4.xml.bz2", "opensuse.leap.15.4-affected.xml.bz2"),
-        suse("opensuse.leap.15.5.xml.bz2", "opensuse.leap.15.5-affected.xml.bz2"),
-        suse("opensuse.leap.15.6.xml.bz2", "opensuse.leap.15.6-affected.xml.bz2"),
-        suse("opensuse.leap.16.0.xml.bz2", "opensuse.leap.16.0-affected.xml.bz2"),
-        suse("opensuse.leap.16.1.xml.bz2", "opensuse.leap.16.1-affected.xml.bz2"),
-        suse("opensuse.tumbleweed.xml.bz2", "opensuse.tumbleweed-affected.xml.bz2"),
+        archive("opensuse.leap.15.4.xml.bz2", None, None),
+        archive("opensuse.leap.15.5.xml.bz2", None, None),
+        archive("opensuse.leap.15.6.xml.bz2", None, None),
+        archive("opensuse.leap.16.0.xml.bz2", None, None),
+        archive("opensuse.leap.16.1.xml.bz2", None, None),
+        archive("opensuse.tumbleweed.xml.bz2", None, None),
     ]),
     ..SLES
 };

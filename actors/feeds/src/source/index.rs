@@ -95,11 +95,15 @@ impl Source {
         self.series().find_map(|series| series.document(release))
     }
 
-    /// Returns the variant of a SUSE document that also lists unfixed vulnerabilities.
+    /// Returns the variant of a SUSE document that also lists unfixed vulnerabilities
+    /// (<https://www.suse.com/support/security/oval/>). gzip is preferred, because decompressing
+    /// bzip2 takes several times as long as parsing.
     #[must_use]
     pub fn fuller_document(&self, document: &str) -> Option<String> {
-        let (stem, ending) = document.split_once(".xml")?;
-        (self.format == Format::Oval(Dialect::Suse)).then(|| format!("{stem}-affected.xml{ending}"))
+        let (stem, _) = document.split_once(".xml")?;
+        let has_variant =
+            self.format == Format::Oval(Dialect::Suse) && !stem.ends_with("-affected");
+        has_variant.then(|| format!("{stem}-affected.xml.gz"))
     }
 
     /// Returns the major release in the name of a document.

@@ -1,6 +1,8 @@
 //! Feeds for language ecosystems.
 
-use super::{Document, Documents, Format, Paging, Source, Updates, archive};
+use super::{
+    ALPINE_RATINGS, Document, Documents, Format, GO_ADVISORIES, Paging, Source, Updates, archive,
+};
 
 pub(super) const OSV_BASE: &str = "https://osv-vulnerabilities.storage.googleapis.com";
 
@@ -11,11 +13,9 @@ const fn ecosystem(
     folder: &'static str,
 ) -> Document {
     let folder = Some(folder);
-    Document { path, ecosystem, directory: folder, updates: Updates::ModifiedIds, fuller: None }
+    Document { path, ecosystem, directory: folder, updates: Updates::ModifiedIds }
 }
 
-/// Go is omitted. Its records come from `govulndb`, their original source, which has symbols and no
-/// duplicates.
 const OSV_DOCUMENTS: &[Document] = &[
     ecosystem("PyPI/all.zip", Some("pypi"), "PyPI"),
     ecosystem("npm/all.zip", Some("npm"), "npm"),
@@ -50,6 +50,9 @@ const OSV_DOCUMENTS: &[Document] = &[
     // Searchable by ID only. These records describe crashes of fuzz targets, sometimes in the
     // target itself, and their versions are arbitrary repository tags.
     ecosystem("OSS-Fuzz/all.zip", None, "OSS-Fuzz"),
+    // These two supplement `govulndb` and `alpine`, and cover no scope by themselves.
+    ecosystem(GO_ADVISORIES, None, "Go"),
+    ecosystem(ALPINE_RATINGS, None, "Alpine"),
 ];
 
 pub(super) const OSV: Source = Source {

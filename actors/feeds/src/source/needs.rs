@@ -1,6 +1,6 @@
 //! Determines which documents are needed to match the packages of a scope.
 
-use super::{AMAZON_EXTRAS, Dialect, Documents, Format, Source};
+use super::{ALPINE_RATINGS, AMAZON_EXTRAS, Dialect, Documents, Format, GO_ADVISORIES, Source};
 use kedge_artifact::advisory::Scope;
 
 /// Feeds whose name differs from their distribution IDs.
@@ -28,8 +28,12 @@ impl Source {
                     list.iter().filter(|it| document.is_empty() || it.path == document);
                 listed.any(|it| match it.ecosystem {
                     Some(ecosystem) => ecosystem == name,
+                    None if it.path == GO_ADVISORIES => name == "go",
                     None => name == "packagist" && it.path.starts_with("Packagist"),
                 })
+            }
+            Scope::Distro { id, .. } if self.name == "osv" => {
+                id == "alpine" && matches!(document, "" | ALPINE_RATINGS)
             }
             Scope::Distro { id, version, .. } => {
                 let named = DISTRIBUTIONS.iter().find(|(name, _)| *name == self.name);
@@ -44,15 +48,39 @@ impl Source {
     pub fn is_required_for(&self, document: &str, scope: &Scope) -> bool {
         let is_supplement = match scope {
             Scope::Cpe => self.format != Format::Nvd,
-            Scope::Ecosystem { .. } => {
-                !document.is_empty() && self.ecosystem_of(document).is_none()
-            }
+            Scope::Ecosystem { .. } if document.is_empty() => self.supplements(document, scope),
+            Scope::Ecosystem { .. } => self.ecosystem_of(document).is_none(),
             Scope::Distro { .. } => {
                 matches!(self.format, Format::Rejections | Format::DebianAdvisories)
                     || document == AMAZON_EXTRAS
+                    || self.name == "osv"
             }
         };
         !is_supplement && !Self::has_fallback(self.name) && self.is_used_for(document, scope)
+    }
+
+    /// Returns true if `scope` is covered without the document, but would lack some findings.
+    #[must_use]
+    pub fn supplements(&self, document: &str, scope: &Scope) -> bool {
+        let adds_findings = match scope {
+            Scope::Cpe => self.format == Format::NvdOverrides,
+            Scope::Ecosystem { name } => self.name == "osv" && name == "go",
+            Scope::Distro { .. } => document == AMAZON_EXTRAS,
+        };
+        adds_findings && self.is_used_for(document, scope)
+    }
+
+    /// Returns true if the upstream always has the document, although a mirror may omit it without
+    /// causing a gap. A 404 from the upstream is then a failure.
+    #[must_use]
+    pub fn is_always_published(&self, document: &str) -> bool {
+        // Alpine's `community` repository began with release 3.3.
+        let is_community = document.ends_with("/community.json") && !document.starts_with("v3.2/");
+        is_community
+            || self.is_table()
+            || matches!(self.format, Format::Nvd | Format::NvdOverrides)
+                && !document.starts_with(super::NVD_FILES)
+            || matches!(document, GO_ADVISORIES | ALPINE_RATINGS | AMAZON_EXTRAS)
     }
 
     /// Returns true for the tables that every scan uses: KEV, EPSS and end-of-life dates.
@@ -79,6 +107,10 @@ impl Source {
     }
 
     fn has_release(&self, document: &str, id: &str, version: &str) -> bool {
+        if let Some(release) = super::single_release(document) {
+            return id == self.name && release == version;
+        }
+
         let major = version.split('.').next().unwrap_or(version);
         match id {
             "alpine" if self.documents == Documents::AlpineReleases => {
@@ -122,6 +154,7 @@ mod tests {
         assert_eq!(
             used(&distro("alpine", "3.2")),
             [
+                "osv Alpine/all.zip",
                 "!alpine v3.2/main.json",
                 "alpine-rejections main.yaml",
                 "alpine-rejections community.yaml"
@@ -136,7 +169,10 @@ mod tests {
             used(&distro("amazon", "2")),
             ["!amazon 2/core/latest/x86_64/mirror.list", "amazon 2/extras-catalog.json"]
         );
-        assert_eq!(used(&Scope::Ecosystem { name: "go".into() }), ["!govulndb vulndb.zip"]);
+        assert_eq!(
+            used(&Scope::Ecosystem { name: "go".into() }),
+            ["osv Go/all.zip", "!govulndb vulndb.zip"]
+        );
         assert_eq!(used(&Scope::Ecosystem { name: "pypi".into() }), ["!osv PyPI/all.zip"]);
         assert_eq!(
             used(&Scope::Cpe),

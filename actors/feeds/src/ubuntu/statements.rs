@@ -8,26 +8,11 @@
 use crate::parse::Output;
 use crate::{limits, record, text};
 use kedge_artifact::advisory::{Advisory, Affected, FixState, Level};
-use kedge_artifact::problem::Problem;
 use packageurl::PackageUrl;
 use serde::Deserialize;
 use std::borrow::Cow;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::str::FromStr;
-
-/// The releases in the archive, by codename (<https://wiki.ubuntu.com/Releases>).
-const RELEASES: [(&str, &str); 10] = [
-    ("trusty", "14.04"),
-    ("xenial", "16.04"),
-    ("bionic", "18.04"),
-    ("focal", "20.04"),
-    ("jammy", "22.04"),
-    ("noble", "24.04"),
-    ("oracular", "24.10"),
-    ("plucky", "25.04"),
-    ("questing", "25.10"),
-    ("resolute", "26.04"),
-];
 
 /// Prefixes of the action statements that mean "will not fix". Two other action statements are in
 /// use, and both promise a fix.
@@ -69,24 +54,11 @@ struct Product<'a> {
     id: Cow<'a, str>,
 }
 
-/// Codenames that are not in the table.
-#[derive(Default)]
-pub(super) struct UnknownReleases(BTreeSet<String>);
-
-impl UnknownReleases {
-    pub(super) fn report(self, out: &mut Output<'_>) {
-        for codename in self.0 {
-            let message = "skipped the statements for an unknown release";
-            out.problems.push(Problem::degraded("ubuntu_release_unknown", codename, message));
-        }
-    }
-}
-
 /// Parses one document. Returns `None` if it has no relevant statements.
 pub(super) fn read(
     driver: &str,
     bytes: &[u8],
-    unknown: &mut UnknownReleases,
+    out: &mut Output<'_>,
 ) -> Result<Option<Advisory>, String> {
     let document: Document<'_> =
         serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
@@ -95,15 +67,18 @@ pub(super) fn read(
     if !text::is_cve(id) {
         return Err("invalid CVE ID".into());
     }
-    let mut rows: BTreeMap<(String, &'static str), Affected> = BTreeMap::new();
+    let mut rows: BTreeMap<(String, String), Affected> = BTreeMap::new();
     for statement in &document.statements {
         if statement.vulnerability.name != id {
             return Err("the statements refer to different vulnerabilities".into());
         }
         let Some(said) = assessment(statement)? else { continue };
         let source = |product: &&Product<'_>| product.id.contains("arch=source");
+        if !statement.products.iter().any(|product| source(&product)) {
+            out.omit("no_source_package");
+        }
         for product in statement.products.iter().filter(source) {
-            if let Some((key, row)) = row(&product.id, said, unknown)? {
+            if let Some((key, row)) = row(&product.id, said, out)? {
                 // "Not affected" is the result of an analysis and applies to every pocket, so it
                 // overrides the other statuses.
                 match rows.get(&key) {
@@ -148,13 +123,9 @@ fn assessment(statement: &Statement<'_>) -> Result<Option<Assessment>, String> {
     })
 }
 
-type Row = ((String, &'static str), Affected);
+type Row = ((String, String), Affected);
 
-fn row(
-    product: &str,
-    assessment: Assessment,
-    unknown: &mut UnknownReleases,
-) -> Result<Option<Row>, String> {
+fn row(product: &str, assessment: Assessment, out: &mut Output<'_>) -> Result<Option<Row>, String> {
     let purl = PackageUrl::from_str(product).map_err(|error| error.to_string())?;
     let distro = purl.qualifiers().get("distro").map(AsRef::as_ref).unwrap_or_default();
     // For the oldest release, the codename and pocket appear in either order.
@@ -172,17 +143,17 @@ fn row(
     if !applies {
         return Ok(None);
     }
-    let Some((_, release)) = RELEASES.iter().find(|(name, _)| *name == codename) else {
-        if unknown.0.len() < limits::PROBLEMS {
-            unknown.0.insert(text::line(codename, 40));
-        }
+    let Some(release) = super::codenames::release(codename) else {
+        out.omit("unknown_release");
         return Ok(None);
     };
     let (name, version) = (purl.name(), purl.version().unwrap_or_default());
-    if super::REMOVED_RELEASES.contains(release) || !text::is_word(name, limits::NAME_CHARS) {
+    if super::REMOVED_RELEASES.contains(&release.as_str())
+        || !text::is_word(name, limits::NAME_CHARS)
+    {
         return Ok(None);
     }
-    let scope = record::distro("ubuntu", release, "");
+    let scope = record::distro("ubuntu", &release, "");
     let row = match assessment {
         Assessment::Clean => record::unaffected(&scope, name, Level::Source),
         Assessment::Open(state) => {

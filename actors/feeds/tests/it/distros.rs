@@ -107,8 +107,7 @@ fn ubuntu_statements_mark_wont_fix() {
         "ubuntu:24.04 netty-3.9 NotFixed <=3.9.9",
     ];
     assert_eq!(rows(&all, "CVE-2030-7001"), expect);
-    assert_eq!(report.problems.len(), 1);
-    assert_eq!(report.problems[0].place, "future");
+    assert_eq!(report.statements.skipped["unknown_release"], 1);
 }
 
 #[test]
@@ -198,7 +197,7 @@ fn suse_lists_unfixed_vulnerabilities() {
 fn azure_linux_may_have_no_fix_or_no_flaw() {
     let all = read("azurelinux");
     assert_eq!(rows(&all, "CVE-2030-9201"), ["azurelinux:3.0 cmake Fixed <0:3.30.3-2.azl3"]);
-    assert_eq!(rows(&all, "CVE-2030-9202"), ["azurelinux:3.0 cmake Clean"]);
+    assert!(rows(&all, "CVE-2030-9202").is_empty(), "it must not suppress another definition");
     assert_eq!(rows(&all, "CVE-2030-9203"), ["azurelinux:3.0 syslinux NotFixed <=0:6.04-9.azl3"]);
     let fix = &record(&all, "CVE-2030-9201").affected[0].fix;
     assert_eq!(fix.available, day("2030-10-01T18:58:50Z"));

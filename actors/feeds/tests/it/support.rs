@@ -171,7 +171,7 @@ pub(crate) fn origin(driver: &str, document: &str, bytes: &[u8], fetched: i64) -
         fetched: Timestamp(fetched),
         bytes: bytes.len() as u64,
         digest: hex::encode(Sha256::digest(bytes)),
-        changed_until: None,
+        ..Origin::default()
     }
 }
 

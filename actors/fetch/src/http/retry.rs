@@ -3,7 +3,7 @@
 use super::{FetchError, Http, is_nvd_api};
 use crate::limits::{ATTEMPTS, ATTEMPTS_PATIENT, PAUSE_MS_MAX, STALL_BYTES};
 use crate::location::display_url;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use url::Url;
 
 impl Http {
@@ -31,14 +31,19 @@ impl Http {
         F: Future<Output = Result<T, FetchError>>,
     {
         let (mut attempts, mut furthest) = (1, stored_bytes());
+        let mut wasted = Duration::ZERO;
         loop {
+            self.wait_for_rate_limit(url).await;
+            let began = Instant::now();
             let error = match self.unless_stalled(url, attempt()).await {
                 Ok(result) => return Ok(result),
                 Err(error) => error,
             };
             let Some(requested_pause) = self.pause_after(&error) else { return Err(error) };
+            wasted += began.elapsed();
             if stored_bytes() >= furthest + STALL_BYTES {
                 (attempts, furthest) = (1, stored_bytes());
+                wasted = Duration::ZERO;
             }
             let is_patient = self.seen().received_bytes >= STALL_BYTES
                 || self.requests.is_some()
@@ -47,8 +52,16 @@ impl Http {
             if attempts >= if is_patient { ATTEMPTS_PATIENT } else { ATTEMPTS } {
                 return Err(error);
             }
+
+            // NVD's rate limiter sends `Retry-After: 0`.
+            let requested_pause = requested_pause.filter(|pause| *pause > 0);
             let pause =
                 requested_pause.unwrap_or(self.pause_ms << (attempts - 1)).min(PAUSE_MS_MAX);
+            wasted += Duration::from_millis(pause);
+            if self.is_optional && wasted > self.stall_timeout {
+                return Err(error);
+            }
+
             tracing::debug!(%error, attempts, pause, "retrying a feed request");
             tokio::time::sleep(Duration::from_millis(pause)).await;
             attempts += 1;
@@ -56,7 +69,7 @@ impl Http {
     }
 
     /// Aborts an attempt that receives data too slowly, which the read timeout does not catch.
-    async fn unless_stalled<T>(
+    pub(crate) async fn unless_stalled<T>(
         &self,
         url: &Url,
         attempt: impl Future<Output = Result<T, FetchError>>,

@@ -6,12 +6,14 @@ use crate::fetcher::{self, FetchResult, Request};
 use crate::http::{Http, RequestStats};
 use crate::limits::PARALLEL;
 use crate::outcome::{DocumentResult, DocumentState, DriverResult, DriverState, Stage};
-use crate::remarks::{only_fixed, wrong_clock};
+use crate::remarks::{fewer_findings, only_fixed, wrong_clock};
 use crate::site::Site;
 use futures::{StreamExt, TryStreamExt};
 use kedge_feeds::Source;
 use kedge_feeds::dataset::{Entry, InputManifest, MissingInput, NORMALIZER_VERSION, RETIRED};
-use kedge_feeds::source::Documents;
+use kedge_feeds::source::{
+    AMAZON_EXTRAS, Documents, Format, GO_ADVISORIES, NVD_LOOKUPS, single_release,
+};
 use std::sync::Arc;
 
 /// The result of a document, and its entry if that is not in the generation yet.
@@ -41,7 +43,11 @@ impl FeedSync {
             progress.records = records;
         });
         let clock = seen.clock.and_then(|clock| wrong_clock(clock, self.options.now));
-        let remarks = clock.into_iter().chain(only_fixed(source, &documents)).collect();
+        let mut remarks = Vec::from_iter(clock.into_iter().chain(only_fixed(source, &documents)));
+        if records > 0 || self.options.scopes.is_some() {
+            remarks.extend(documents.iter().filter_map(fewer_findings));
+        }
+
         let pause = seen.pause_ms.filter(|_| is_failed).and_then(|ms| i64::try_from(ms).ok());
         Ok(DriverResult {
             driver: source.name,
@@ -77,12 +83,13 @@ impl FeedSync {
         let is_updatable = |input: &&InputManifest| {
             input.normalizer == NORMALIZER_VERSION && !self.options.force_shrink
         };
-        let previous: Vec<InputManifest> =
-            old.iter().map(|entry| &entry.input).filter(is_updatable).cloned().collect();
+        let stored: Vec<InputManifest> = old.iter().map(|entry| entry.input.clone()).collect();
+        let previous: Vec<InputManifest> = stored.iter().filter(is_updatable).cloned().collect();
         let is_complete = previous.len() == old.len()
             && self.state.lock().missing.iter().all(|missing| missing.driver != source.name);
         let site = Site {
             previous: &previous,
+            stored: &stored,
             is_complete,
             previous_root: self.previous_root.as_ref(),
             ..Site::new(&self.options, source, &http, &cache)
@@ -91,17 +98,23 @@ impl FeedSync {
             Ok(requests) => requests,
             Err(error) => return Ok(Err(error.to_string())),
         };
+
+        let has_excerpts = requests.iter().any(|request| is_excerpt(&request.document));
         let is_obsolete = |entry: &&Entry| {
             let document = entry.input.document.trim_end_matches(RETIRED);
-            requests.iter().all(|request| request.document != document)
+            !has_excerpts
+                && !is_excerpt(document)
+                && requests.iter().all(|request| request.document != document)
         };
         let obsolete: Vec<Entry> = old.iter().filter(is_obsolete).cloned().collect();
         let count = requests.len();
         requests.retain(|request| self.options.selects(source, &request.document));
+        let is_partial = has_excerpts || requests.len() < count;
+
         // NVD's yearly files and its API replace each other, because keeping the data of both would
         // list CVEs twice.
         let is_replacing = !obsolete.is_empty() && !source.keeps_retired;
-        self.begin(source, &requests, &old, is_replacing);
+        self.begin(source, &requests, &old, is_replacing, is_partial);
         let work = requests.iter().map(|request| self.document(&site, request, &old, is_replacing));
         let work: Vec<_> = work.collect();
         let mut processed: Vec<ProcessedDocument> =
@@ -111,7 +124,7 @@ impl FeedSync {
             self.require_main(source, &mut processed);
         }
         let documents = self.commit(source, processed, old, obsolete).await?;
-        if let Err(error) = cache.sweep(requests.len() == count) {
+        if let Err(error) = cache.sweep(!is_partial) {
             tracing::warn!(%error, feed = source.name, "failed to delete old cached documents");
         }
         Ok(Ok(documents))
@@ -155,7 +168,14 @@ impl FeedSync {
     }
 
     /// Records which documents are missing until they arrive.
-    fn begin(&self, source: &Source, requests: &[Request], old: &[Entry], is_replacing: bool) {
+    fn begin(
+        &self,
+        source: &Source,
+        requests: &[Request],
+        old: &[Entry],
+        is_replacing: bool,
+        is_partial: bool,
+    ) {
         self.update_progress(source, |progress| progress.document_count = requests.len());
         let driver = || source.name.to_owned();
         let was_incomplete = self.previous_missing.iter().any(|it| it.driver == source.name);
@@ -172,9 +192,16 @@ impl FeedSync {
                     && (!self.options.selects(source, &missing.document)
                         || requests.iter().any(|request| request.document == missing.document))
         });
-        for Request { document, .. } in requests.iter().filter(|_| !is_established && !is_replacing)
-        {
-            if old.iter().all(|entry| entry.input.document != *document) {
+        if is_partial && source.format == Format::Nvd {
+            state.missing.insert(MissingInput { driver: driver(), document: String::new() });
+            return;
+        }
+
+        for Request { document, .. } in requests.iter().filter(|_| !is_replacing) {
+            let is_supplement = matches!(document.as_str(), GO_ADVISORIES | AMAZON_EXTRAS);
+            if (is_supplement || !is_established)
+                && old.iter().all(|entry| entry.input.document != *document)
+            {
                 state.missing.insert(MissingInput { driver: driver(), document: document.clone() });
             }
         }
@@ -271,6 +298,8 @@ impl FeedSync {
             let output = self.options.output.clone();
             entries = blocking(move || segment::with_retired(entries, old, &output)).await?;
         }
+        drop_superseded(source, &documents, &mut entries);
+
         let mut state = self.state.lock();
         let had_new_document = state.has_new_document;
         state.entries.retain(|(driver, _), _| driver != source.name);
@@ -315,5 +344,23 @@ impl FeedSync {
         DriverState::Failed {
             reason: format!("{location}: none of the feed's documents were found"),
         }
+    }
+}
+
+/// Returns true if the document has a part of the data in the feed's regular documents.
+fn is_excerpt(document: &str) -> bool {
+    document == NVD_LOOKUPS || single_release(document).is_some()
+}
+
+/// Drops the excerpts of the documents that were read, so that no outdated copy of a record remains.
+fn drop_superseded(source: &Source, documents: &[DocumentResult], entries: &mut Vec<Entry>) {
+    let is_read = |it: &&DocumentResult| {
+        matches!(it.state, DocumentState::Updated | DocumentState::Unchanged)
+    };
+    for read in documents.iter().filter(is_read).filter(|it| !is_excerpt(&it.document)) {
+        entries.retain(|entry| {
+            let document = entry.input.document.trim_end_matches(RETIRED);
+            document != NVD_LOOKUPS && !source.supersedes(&read.document, document)
+        });
     }
 }

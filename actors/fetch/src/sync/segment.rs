@@ -14,7 +14,7 @@ use kedge_feeds::dataset::{
     BuildError, Dataset, DatasetError, Entry, GenerationBuilder, InputManifest, NORMALIZER_VERSION,
     Origin, PartBuilder, RETIRED,
 };
-use kedge_feeds::source::Format;
+use kedge_feeds::source::{Format, NVD_LOOKUPS};
 use kedge_feeds::{Item, Report, Source, parse, parse_changes};
 use std::collections::{BTreeSet, HashSet};
 use std::fs::File;
@@ -142,6 +142,7 @@ impl Job {
         let parsed = parse(source, &self.document, &mut self.input(file)?, &mut add);
         let mut whole = parsed.map_err(|error| error.to_string())?;
         report.skipped += whole.skipped;
+        report.statements.add(&whole.statements);
         report.problems.append(&mut whole.problems);
         Ok(ParsedDocument { part, removed, report })
     }
@@ -170,11 +171,18 @@ impl Job {
         if let Some(reason) = check_shrinkage(before, after, self.options.force_shrink) {
             return Ok(Err(reason));
         }
-        let (entry, state) = match &self.old {
+        let (mut entry, state) = match &self.old {
             Some(old) if old.input.segment == entry.input.segment => {
                 (self.refreshed(old), DocumentState::Unchanged)
             }
             Some(_) | None => (keep(file, entry, &self.options.output)?, DocumentState::Updated),
+        };
+
+        let earlier = self.old.as_ref().filter(|old| old.input.normalizer == NORMALIZER_VERSION);
+        let earlier = earlier.map(|old| old.input.statements.clone()).unwrap_or_default();
+        entry.input.statements = match base {
+            Some(_) => earlier.extended_by(&report.statements, self.options.now),
+            None => earlier.replaced_by(report.statements, self.options.now),
         };
         Ok(Ok(BuiltSegment { entry, state, problems: report.problems }))
     }
@@ -183,7 +191,9 @@ impl Job {
     /// the current releases, because a full download contains only those releases. The rows of
     /// ended releases are kept separately as retired rows.
     fn sizes(&self, new: &Entry) -> (u64, u64) {
-        let Some(old) = &self.old else { return (0, new.input.records) };
+        // Lookups start over after an upgrade.
+        let old = self.old.as_ref().filter(|_| self.document != NVD_LOOKUPS);
+        let Some(old) = old else { return (0, new.input.records) };
         let parts = old.segment.part().zip(new.segment.part());
         match parts.filter(|_| self.source.format == Format::Bodhi && new.input.records > 0) {
             Some((old, new)) => {

@@ -25,7 +25,7 @@ pub(crate) fn source_name(package: &Package) -> &str {
     }
 }
 
-fn source_version(package: &Package) -> &str {
+pub(crate) fn source_version(package: &Package) -> &str {
     let source = package.source.as_ref().and_then(|source| source.version.as_deref());
     source.filter(|version| !version.is_empty()).unwrap_or(&package.version)
 }

@@ -21,13 +21,14 @@ use crate::text;
 use clap::{Args, Subcommand};
 use kedge_feeds::SOURCES;
 use kedge_feeds::dataset::{Dataset, Manifest};
+use kedge_feeds::skips::StatementCounts;
 use kedge_fetch::bundle;
 use kedge_fetch::{LocalStore, StoreError};
 use serde::Serialize;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
-pub(crate) use on_demand::OnDemandDatabase;
+pub(crate) use on_demand::{Demand, OnDemandDatabase};
 pub(crate) use search::advisory_rows;
 pub(crate) use sources::MirrorFlags;
 
@@ -185,6 +186,8 @@ struct GroupRow {
     group: String,
     rows: u64,
     fetched: Option<String>,
+    /// The counts of the whole feed, which may have several groups.
+    driver_statements: StatementCounts,
 }
 
 fn status(session: &Session, args: &StatusArgs) -> Result<Exit, Failure> {
@@ -199,6 +202,15 @@ fn status(session: &Session, args: &StatusArgs) -> Result<Exit, Failure> {
     if !missing.is_empty() {
         session.ui.note(&format!("not downloaded yet: {}", Vec::from_iter(missing).join(", ")));
     }
+
+    let statements: BTreeMap<&String, StatementCounts> =
+        manifest.drivers.iter().map(|driver| (&driver.name, driver.statements())).collect();
+    for (feed, counts) in statements.iter().filter(|(_, counts)| !counts.skipped.is_empty()) {
+        let skipped = text::skipped_statements(counts.total, &counts.skipped);
+        session.ui.note(&format!("feed {feed}: skipped {skipped}"));
+    }
+    warn_about_formats(session, manifest);
+
     let groups: Vec<GroupRow> = dataset
         .groups()
         .iter()
@@ -207,6 +219,7 @@ fn status(session: &Session, args: &StatusArgs) -> Result<Exit, Failure> {
             group: group.label(),
             rows: group.rows,
             fetched: group.fetched.map(|time| time.to_string()),
+            driver_statements: statements.get(&group.driver).cloned().unwrap_or_default(),
         })
         .collect();
     let columns = [
@@ -220,6 +233,17 @@ fn status(session: &Session, args: &StatusArgs) -> Result<Exit, Failure> {
     ];
     args.output.list(session.out, "DatabaseStatus", &groups, &columns)?;
     Ok(Exit::Ok)
+}
+
+fn warn_about_formats(session: &Session, manifest: &Manifest) {
+    for driver in &manifest.drivers {
+        if let Some(warning) = driver.format_warning(text::now()) {
+            session.ui.warn(&format!(
+                "feed {}: {warning}; its format may have changed, so check for a newer kedgectl",
+                driver.name
+            ));
+        }
+    }
 }
 
 /// Returns a one-line summary of a generation.

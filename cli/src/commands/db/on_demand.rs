@@ -5,11 +5,37 @@ use super::sync::{self, Incoming};
 use super::{DatabaseFlags, store_failure};
 use crate::Session;
 use crate::exit::Failure;
-use kedge_artifact::advisory::Scope;
+use crate::text;
+use kedge_artifact::advisory::{AdvisorySource, Scope};
 use kedge_feeds::dataset::Dataset;
-use kedge_fetch::{LocalStore, StoreError};
+use kedge_feeds::source::{ARCHIVE_LATEST, nvd_year};
+use kedge_fetch::limits::{
+    GATE_RATINGS_TIMEOUT, NVD_LOOKUP_IDS, NVD_LOOKUPS_MAX, NVD_REQUESTS, OPTIONAL_TIMEOUT,
+    RATINGS_TIMEOUT,
+};
+use kedge_fetch::{DriverState, LocalStore, Location, NvdSelection, OnDemand, Options, StoreError};
 use std::collections::BTreeSet;
 use std::sync::Arc;
+
+/// The requirements of a scan besides its scopes.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Demand {
+    /// Whether a gate, a policy or a filter depends on the result, which justifies a longer wait.
+    pub(crate) is_gated: bool,
+    /// Whether CVE IDs may be sent to NVD.
+    pub(crate) allows_lookup: bool,
+    /// See [`Options::accepts_ubuntu_summary`].
+    pub(crate) accepts_ubuntu_summary: bool,
+}
+
+type Select<'a> = dyn Fn(&OnDemand, &mut Options, Option<&Dataset>) -> bool + Sync + 'a;
+
+/// The database after an update.
+struct Update {
+    dataset: Arc<Dataset>,
+    /// `None` if nothing was due.
+    nvd: Option<DriverState>,
+}
 
 /// A database that scans populate as needed.
 pub(crate) struct OnDemandDatabase<'a> {
@@ -33,7 +59,55 @@ impl<'a> OnDemandDatabase<'a> {
         &self,
         session: &Session,
         scopes: &BTreeSet<Scope>,
+        demand: Demand,
     ) -> Result<Arc<Dataset>, Failure> {
+        let select = |state: &OnDemand, options: &mut Options, current: Option<&Dataset>| {
+            options.optional_timeout = Some(OPTIONAL_TIMEOUT);
+            options.accepts_ubuntu_summary = demand.accepts_ubuntu_summary;
+            state.select(options, scopes.clone(), current.map(Dataset::manifest))
+        };
+        Ok(self.update(session, &select).await?.dataset)
+    }
+
+    /// Fetches NVD's ratings for `cves`: by ID if possible, and otherwise from the files of their
+    /// years.
+    pub(crate) async fn rate(
+        &self,
+        session: &Session,
+        cves: &BTreeSet<String>,
+        current: &Dataset,
+        demand: Demand,
+    ) -> Result<Arc<Dataset>, Failure> {
+        let timeout = if demand.is_gated { GATE_RATINGS_TIMEOUT } else { RATINGS_TIMEOUT };
+        let fetch = async |part: NvdSelection| {
+            let select = |state: &OnDemand, options: &mut Options, current: Option<&Dataset>| {
+                options.optional_timeout = Some(timeout);
+                current.is_some_and(|it| state.select_ratings(options, part.clone(), it))
+            };
+            self.update(session, &select).await
+        };
+
+        let is_directory = matches!(self.mirror.network()?.mirror, Some(Location::Directory(_)));
+        if demand.allows_lookup && !is_directory && cves.len() <= NVD_LOOKUPS_MAX {
+            // The stored years come first, because updating them discards the earlier lookups.
+            let stored = cves.iter().filter(|cve| current.manifest().has_nvd_year(cve));
+            fetch(NvdSelection::Years(stored.filter_map(|cve| nvd_year(cve)).collect())).await?;
+
+            let Update { dataset, nvd } = fetch(NvdSelection::Cves(cves.clone())).await?;
+            let is_unsupported = matches!(nvd, Some(DriverState::Absent { .. }));
+            let has_gap = cves.iter().any(|cve| dataset.is_rating_pending(cve));
+            if !(is_unsupported || has_gap && demand.is_gated) {
+                return Ok(dataset);
+            }
+        }
+
+        let years = cves.iter().filter_map(|cve| nvd_year(cve)).collect();
+        Ok(fetch(NvdSelection::Years(years)).await?.dataset)
+    }
+
+    /// Runs a sync with the options that `select` sets, unless it returns false.
+    async fn update(&self, session: &Session, select: &Select<'_>) -> Result<Update, Failure> {
+        let unchanged = |dataset| Ok(Update { dataset, nvd: None });
         let mut options = self.mirror.options(&self.store)?;
         let _incoming = Incoming(options.output.clone());
         let mut lock = None;
@@ -41,32 +115,26 @@ impl<'a> OnDemandDatabase<'a> {
         let (mut state, current) = loop {
             let (state, current) = (self.store.on_demand(), self.current()?);
             if let (None, Some(updated)) = (&state, &current) {
-                return Ok(Arc::clone(updated));
+                return unchanged(Arc::clone(updated));
             }
             let state = state.unwrap_or_default();
-            options.now = crate::text::now();
-            let manifest = current.as_deref().map(Dataset::manifest);
-            let is_due = state.select(&mut options, scopes.clone(), manifest);
+            options.now = text::now();
+            let is_due = select(&state, &mut options, current.as_deref());
             match (current, &lock) {
-                (Some(current), _) if !is_due => return Ok(current),
+                (Some(current), _) if !is_due => return unchanged(current),
                 (current, Some(_)) => break (state, current),
                 (current, None) => match (self.lock(session).await, current) {
                     (Ok(file), _) => lock = Some(file),
                     (Err(error), Some(current)) => {
                         session.ui.warn(&format!("failed to update the database: {error}"));
-                        return Ok(current);
+                        return unchanged(current);
                     }
                     (Err(error), None) => return Err(store_failure(error)),
                 },
             }
         };
-        let hosts: Vec<String> = options.hosts().into_iter().collect();
-        if !hosts.is_empty() {
-            let hosts = hosts.join(", ");
-            session.ui.note(&format!(
-                "Downloading vulnerability data from {hosts} (--offline prevents this)"
-            ));
-        }
+
+        announce(session, &options, current.as_deref());
         self.store.set_on_demand(Some(&state)).map_err(store_failure)?;
         let outcome = sync::run(session, &options, current.clone(), Some(&self.store)).await?;
         if let Some(dataset) = &outcome.dataset {
@@ -75,7 +143,9 @@ impl<'a> OnDemandDatabase<'a> {
         state.record(&options, &outcome);
         self.store.set_on_demand(Some(&state)).map_err(store_failure)?;
         let empty = || store_failure(StoreError::Empty { path: self.store.dir().to_owned() });
-        outcome.dataset.or(current).ok_or_else(empty)
+        let dataset = outcome.dataset.or(current).ok_or_else(empty)?;
+        let nvd = outcome.drivers.into_iter().find(|feed| feed.driver == "nvd");
+        Ok(Update { dataset, nvd: nvd.map(|feed| feed.state) })
     }
 
     async fn lock(&self, session: &Session) -> Result<kedge_fetch::FileLock, StoreError> {
@@ -86,5 +156,51 @@ impl<'a> OnDemandDatabase<'a> {
         session.ui.note("Waiting for another process to update the vulnerability database");
         let store = self.store.clone();
         tokio::task::spawn_blocking(move || store.lock_updates(true)).await.unwrap_or(Err(busy))
+    }
+}
+
+/// Names the hosts before they are contacted, and warns about long downloads.
+fn announce(session: &Session, options: &Options, current: Option<&Dataset>) {
+    let hosts = Vec::from_iter(options.hosts()).join(", ");
+    if hosts.is_empty() {
+        return;
+    }
+
+    if let NvdSelection::Cves(cves) = &options.nvd {
+        let ids = text::count(cves.len(), "CVE ID");
+        session.ui.note(&format!(
+            "Sending {ids} to {hosts} to look up severities (--no-cve-lookup prevents this)"
+        ));
+
+        let per_window = NVD_LOOKUP_IDS * NVD_REQUESTS;
+        if cves.len() > per_window && !options.connections.contains_key("nvd") {
+            session.ui.note(&format!(
+                "NVD accepts {per_window} IDs in 30 seconds; set KEDGE_NVD_API_KEY to raise the limit"
+            ));
+        }
+        return;
+    }
+
+    session
+        .ui
+        .note(&format!("Downloading vulnerability data from {hosts} (--offline prevents this)"));
+
+    let lacks = |feed, document| current.is_none_or(|it| it.part(feed, document).is_none());
+    let lacks_nvd = current.is_none_or(|it| it.coverage(&Scope::Cpe).is_none());
+    for feed in &options.drivers {
+        let megabytes = match feed.as_str() {
+            "rhel" if lacks("rhel", ARCHIVE_LATEST) => 320,
+            "ubuntu"
+                if !options.accepts_ubuntu_summary && lacks("ubuntu", "osv/osv-all.tar.xz") =>
+            {
+                115
+            }
+            "nvd" if options.nvd == NvdSelection::All && lacks_nvd => 220,
+            _ => continue,
+        };
+        session.ui.note(&format!(
+            "The {feed} feed has about {megabytes} MB upstream and can take minutes. To share one \
+             copy between machines, use 'kedgectl db publish' and --feeds-from"
+        ));
     }
 }

@@ -8,7 +8,7 @@ use kedge_feeds::dataset::Dataset;
 use kedge_fetch::shared::SharedCopy;
 use kedge_fetch::{
     DocumentResult, DocumentState, DriverResult, DriverState, FeedProgress, FeedSync, LocalStore,
-    Options, Stage, SyncError, SyncOutcome,
+    NvdSelection, Options, Stage, SyncError, SyncOutcome,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -73,6 +73,13 @@ pub(super) async fn run(
         std::future::ready(())
     };
     let outcome = sync.run_observed(TICK, observe).await.map_err(failure)?;
+
+    // A mirror that cannot answer lookups may still have NVD's files.
+    let is_absent = |feed: &DriverResult| matches!(feed.state, DriverState::Absent { .. });
+    if matches!(options.nvd, NvdSelection::Cves(_)) && outcome.drivers.iter().any(is_absent) {
+        return Ok(outcome);
+    }
+
     stage.done("Fetched feeds", &counts(&outcome));
     report(session, &outcome);
     Ok(outcome)
@@ -142,6 +149,10 @@ fn report(session: &Session, outcome: &SyncOutcome) {
     if let Some(damage) = &outcome.previous_damaged {
         session.ui.warn(&format!("the previous database is damaged and was not used: {damage}"));
     }
+    if let Some(dataset) = &outcome.dataset {
+        super::warn_about_formats(session, dataset.manifest());
+    }
+
     let mut absent = BTreeSet::new();
     for driver in &outcome.drivers {
         match &driver.state {

@@ -68,6 +68,13 @@ fn show(session: &Session, output: &ListOutput, status: &FeedStatus) -> Result<(
         };
         facts.push(("oldest feed", cell));
     }
+    for it in status.statements.iter().filter(|it| !it.skipped.is_empty()) {
+        let skipped = text::skipped_statements(it.total, &it.skipped);
+        facts.push(("skipped", format!("{}: {skipped}", it.feed).into()));
+        if let Some(warning) = &it.warning {
+            facts.push(("warning", Cell::toned(format!("{}: {warning}", it.feed), Tone::Warn)));
+        }
+    }
     if let Some(hold) = &status.hold {
         let text = format!(
             "{} rolled back from generation {} {}; new data is not activated until you run \

@@ -2,18 +2,19 @@
 
 use super::ScanArgs;
 use super::bases::Bases;
+use super::ignore::IgnoreFile;
 use super::target::{Content, is_offline};
 use crate::Session;
-use crate::commands::db::{OnDemandDatabase, shared};
+use crate::commands::db::{Demand, OnDemandDatabase, shared};
 use crate::exit::Failure;
 use crate::text;
-use kedge_artifact::advisory::{AdvisorySource, Scope};
+use kedge_artifact::advisory::Scope;
 use kedge_artifact::finding::Matches;
 use kedge_artifact::sbom::Sbom;
-use kedge_feeds::SOURCES;
 use kedge_feeds::dataset::Dataset;
 use kedge_fetch::shared::{RemoteDataset, SharedCopy};
-use kedge_matcher::{AdvisoryCache, MatchOptions, Matching, NVD_GAPS, lacks_rating, needed_scopes};
+use kedge_matcher::{AdvisoryCache, MatchOptions, Matching, needed_scopes};
+use kedge_policy::Policy;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -25,6 +26,27 @@ pub(super) enum Data<'a> {
     OnDemand(OnDemandDatabase<'a>),
     /// A shared copy that is read for this scan only, without a local database.
     Shared(Box<dyn SharedCopy>),
+}
+
+/// The inputs of a scan that determine which data it needs.
+pub(super) struct Query<'a> {
+    pub(super) args: &'a ScanArgs,
+    pub(super) content: &'a Content,
+    pub(super) bases: &'a Bases,
+    pub(super) options: &'a MatchOptions,
+    pub(super) ignored: &'a [IgnoreFile],
+    pub(super) policy: Option<&'a Policy>,
+}
+
+impl Query<'_> {
+    /// Returns the SBOMs of the target and of the base images in its fix plan.
+    pub(super) fn sboms(&self) -> impl Iterator<Item = &Sbom> {
+        self.bases.candidates.iter().map(|base| &base.sbom).chain([&self.content.sbom])
+    }
+
+    pub(super) fn scopes(&self) -> BTreeSet<Scope> {
+        self.sboms().flat_map(|sbom| needed_scopes(sbom, self.options)).collect()
+    }
 }
 
 /// The data that a target was matched with. Further matches reuse the advisories that were read.
@@ -42,6 +64,10 @@ impl Advisories<'_> {
     /// The result is complete once [`Advisories::fetch_missed`] returns false.
     pub(super) fn find(&self, sbom: &Sbom, options: &MatchOptions) -> Matches {
         Matching { sbom, source: &*self.dataset, options, cache: &self.cache }.find()
+    }
+
+    pub(super) fn cves_to_rate(&self, sbom: &Sbom, options: &MatchOptions) -> BTreeSet<String> {
+        Matching { sbom, source: &*self.dataset, options, cache: &self.cache }.cves_to_rate()
     }
 
     /// Downloads the blocks of a shared copy that lookups missed. Returns false if there were none.
@@ -82,69 +108,35 @@ impl<'a> Data<'a> {
                 return kedge_fetch::shared::trusted_root(&**copy).await.map_err(shared::failure);
             }
             // The database may still be empty. Matching reports any other failure.
-            Self::OnDemand(database) => {
-                database.get(session, &[kedge_feeds::trusted_root::scope()].into()).await.ok()
-            }
+            Self::OnDemand(database) => database
+                .get(session, &[kedge_feeds::trusted_root::scope()].into(), Demand::default())
+                .await
+                .ok(),
         };
         Ok(dataset.and_then(|dataset| dataset.trusted_root().map(str::to_owned)))
     }
 
-    /// Finds the vulnerabilities. NVD is by far the largest download, so it is fetched only for a policy,
-    /// on request, or when a gate or a filter depends on it.
     pub(super) async fn find(
         &self,
         session: &Session,
-        args: &ScanArgs,
-        content: &Content,
-        bases: &Bases,
-        options: &MatchOptions,
+        query: &Query<'_>,
     ) -> Result<(Advisories<'_>, Matches), Failure> {
-        let find = |dataset| super::find(session, content, dataset, options);
-        let needed = || {
-            let sboms = bases.candidates.iter().map(|base| &base.sbom).chain([&content.sbom]);
-            sboms.flat_map(|sbom| needed_scopes(sbom, options)).collect::<BTreeSet<_>>()
-        };
-        let database = match self {
-            Self::Fixed(dataset) => return find(Arc::clone(dataset)).await,
+        let Query { content, options, .. } = *query;
+        match self {
+            Self::Fixed(dataset) => {
+                super::find(session, content, Arc::clone(dataset), options).await
+            }
             Self::Shared(copy) => {
-                return find_remotely(session, &**copy, &needed(), content, options).await;
+                find_remotely(session, &**copy, &query.scopes(), content, options).await
             }
-            Self::OnDemand(database) => database,
-        };
-        let mut scopes = needed();
-        let wants_nvd = args.fetch_nvd || args.policy.is_some() || args.fail_on_policy.is_some();
-        scopes.extend(wants_nvd.then_some(Scope::Cpe));
-        let dataset = database.get(session, &scopes).await?;
-        describe(session, &dataset);
-        let (mut used, mut matches) = find(dataset).await?;
-        let has_gap = matches.problems.iter().any(|it| NVD_GAPS.contains(&it.code.as_str()));
-        let lacks_nvd = !wants_nvd && has_gap && used.dataset.coverage(&Scope::Cpe).is_none();
-        if !wants_nvd && args.fail_on.is_none() && !args.fail_on_kev && args.severity.is_empty() {
-            if lacks_nvd {
-                session.ui.note(
-                    "NVD has not been downloaded, so severities and findings may be missing. To \
-                     download it once, add --fetch-nvd or a CI gate such as --fail-on",
-                );
+            Self::OnDemand(database) => {
+                let (advisories, matches) =
+                    super::on_demand::find(session, database, query).await?;
+                describe(session, &advisories.dataset);
+                session.ui.finished("Matched vulnerabilities", &super::match_count(&matches));
+                Ok((advisories, matches))
             }
-            return Ok((used, matches));
         }
-        if lacks_nvd {
-            scopes.insert(Scope::Cpe);
-            (used, matches) = find(database.get(session, &scopes).await?).await?;
-        }
-        let has_go = scopes.contains(&Scope::Ecosystem { name: "go".into() });
-        if !has_go && !matches.findings.iter().any(lacks_rating) {
-            return Ok((used, matches));
-        }
-        // Also fetch the feeds of other ecosystems. They rate some CVEs that NVD does not rate.
-        // Their advisories also list some Go modules for CVEs that Go's own database lacks.
-        let feeds = SOURCES.iter().filter(|source| source.default_enabled);
-        scopes.extend(feeds.flat_map(|source| source.ecosystems()));
-        let extended = database.get(session, &scopes).await?;
-        if extended.manifest().generation == used.dataset.manifest().generation {
-            return Ok((used, matches));
-        }
-        find(extended).await
     }
 }
 

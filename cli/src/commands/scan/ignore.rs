@@ -104,6 +104,11 @@ impl IgnoreFile {
         self.rules.iter().flat_map(|rule| &rule.conditions).any(grype::Condition::uses_paths)
     }
 
+    pub(super) fn reads_fix_states(&self) -> bool {
+        let mut conditions = self.rules.iter().flat_map(|rule| &rule.conditions);
+        conditions.any(|condition| matches!(condition, grype::Condition::FixState(_)))
+    }
+
     /// Warns about expired and unused entries.
     pub(super) fn check_use(&self, session: &Session, sbom: &Sbom, matches: &Matches) {
         let copies = Copies::of(sbom);

@@ -1,6 +1,7 @@
 //! `kedgectl scan`: finds the vulnerabilities of a target, without a node.
 //!
-//! `target` turns the argument into an SBOM and `data` provides the vulnerability database. After
+//! `target` turns the argument into an SBOM and `data` provides the vulnerability database, which
+//! `on_demand` fills. After
 //! matching, VEX documents (`vex`), ignore files (`ignore`, `grype`) and flags move findings to the
 //! suppressed list. `policy` evaluates the verdict, and `plan` computes the fix plan, with the base
 //! images from `bases`. `render`, `document` and `reports` write the result. `signatures` verifies
@@ -16,6 +17,7 @@ mod gaps;
 mod gate;
 mod grype;
 pub(crate) mod ignore;
+mod on_demand;
 mod plan;
 mod policy;
 mod purl;
@@ -134,11 +136,17 @@ pub(crate) struct ScanArgs {
     /// Do not download vulnerability data; connect only to the target's registry
     #[arg(long)]
     offline: bool,
-    /// Also download NVD, which covers severities and binaries that other feeds lack. A CI gate
-    /// that needs NVD implies this flag. Has no effect if 'db update' or 'db import'
-    /// created the database
+    /// Download all of NVD, which covers binaries that other feeds lack. A CI gate that needs this
+    /// data implies the flag. Has no effect if 'db update' or 'db import' created the database
     #[arg(long, conflicts_with = "offline")]
     fetch_nvd: bool,
+    /// Never send the IDs of the CVEs that were found to NVD; download its yearly files instead
+    #[arg(long, env = "KEDGE_NO_CVE_LOOKUP", hide_env_values = true, value_parser = clap::builder::FalseyValueParser::new())]
+    no_cve_lookup: bool,
+    /// Also match Alpine packages against NVD, to find CVEs that Alpine has not fixed. Implies
+    /// --fetch-nvd for Alpine images, and can report false positives
+    #[arg(long)]
+    alpine_unfixed: bool,
     #[command(flatten)]
     trust: TrustFlags,
     #[command(flatten)]
@@ -227,9 +235,18 @@ pub(crate) async fn run(session: &Session, mut args: ScanArgs) -> Result<Exit, F
         development: args.dev,
         kernel_headers: args.show_suppressed,
         extended_support: args.extended_support,
+        nvd_for_alpine: args.alpine_unfixed,
         ..MatchOptions::default()
     };
-    let (advisories, mut matches) = data.find(session, &args, &content, &bases, &options).await?;
+    let query = data::Query {
+        args: &args,
+        content: &content,
+        bases: &bases,
+        options: &options,
+        ignored: &ignored,
+        policy: policy.as_ref(),
+    };
+    let (advisories, mut matches) = data.find(session, &query).await?;
     let gaps = gaps::of_flags(&args, &content, &advisories.dataset);
     content.notes.extend(gaps);
     let published = policy::published(policy.as_ref(), &advisories.dataset, &content)?;

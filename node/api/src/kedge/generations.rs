@@ -6,6 +6,7 @@ use crate::routes::ApiFamily;
 use kedge_artifact::time::Timestamp;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 #[cfg(test)]
 use utoipa::{IntoParams, ToSchema};
 
@@ -57,6 +58,25 @@ pub struct FeedStatus {
     /// data.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub oldest_feed: Option<FeedAge>,
+    /// The statements of each feed in the active generation. Present only in
+    /// `GET /kedge/v1/feeds/status`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub statements: Vec<FeedStatements>,
+}
+
+/// The statements that were read from a feed since its last full download.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
+pub struct FeedStatements {
+    /// Name of the feed.
+    pub feed: String,
+    /// Number of statements, including the skipped ones.
+    pub total: u64,
+    /// Number of skipped statements, by reason.
+    pub skipped: BTreeMap<String, u64>,
+    /// Present if the skipped share has jumped, which suggests that the format has changed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub warning: Option<String>,
 }
 
 /// Sync progress of one feed.

@@ -21,6 +21,7 @@ use kedge_actors::backups::BackupStatus;
 use kedge_actors::disk_growth::DiskGrowth;
 use kedge_actors::feeds::age::FeedAge;
 use kedge_actors::feeds::driver::FeedDriver;
+use kedge_actors::feeds::statements::FeedStatements;
 use kedge_actors::limits::FEED_STALE_MS;
 use kedge_actors::runtime::periodic::TaskStatus;
 use kedge_artifact::time::Timestamp;
@@ -89,6 +90,7 @@ struct Facts {
     has_data: bool,
     /// The oldest feed that any image needs.
     oldest_feed: Result<Option<FeedAge>, String>,
+    statements: Vec<FeedStatements>,
     drivers: Vec<FeedDriver>,
     reports: Vec<DriverReport>,
     parked_count: u64,
@@ -251,6 +253,14 @@ fn feeds(facts: &Facts, report: Report<'_>) {
             );
         }
     }
+
+    for FeedStatements { feed, warning, .. } in &facts.statements {
+        let Some(warning) = warning else { continue };
+        let advice = "the feed's format may have changed, so findings may be missing: check for a \
+                      newer kedge release, and see the counts in 'kedgectl feed status'";
+        report(Level::Warn, format!("feed {feed}: {warning}"), advice);
+    }
+
     let mut old = Vec::new();
     for driver in facts.drivers.iter().filter(|driver| driver.enabled) {
         let sync = facts.reports.iter().find(|sync| sync.name == driver.name);
@@ -368,6 +378,8 @@ pub(crate) async fn diagnose(cx: &Context, caller: &Identity) -> Result<Vec<Find
         is_drill: cx.handle().is_drill(),
         has_data: cx.handle().read(feed::state)?.active.is_some(),
         oldest_feed: cx.system().estate().oldest_feed(None).await.map_err(|it| it.message),
+        // `oldest_feed` reports an unreadable generation.
+        statements: cx.system().feeds().statements().await.unwrap_or_default(),
         drivers: cx.system().feeds().drivers()?,
         reports: cx.handle().read(driver::reports)?,
         parked_count: parked.map(|(_, _, count)| count).sum(),
@@ -424,6 +436,7 @@ mod tests {
             is_drill: false,
             has_data: true,
             oldest_feed: Ok(None),
+            statements: Vec::new(),
             drivers: Vec::new(),
             reports: Vec::new(),
             parked_count: 0,

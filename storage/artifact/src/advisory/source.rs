@@ -47,6 +47,16 @@ pub trait AdvisorySource {
         None
     }
 
+    /// Returns a feed with further findings for `scope` if its first download has not finished.
+    fn pending_supplement(&self, _scope: &Scope) -> Option<&str> {
+        None
+    }
+
+    /// Returns true if NVD is enabled, but its data for this CVE has not been downloaded.
+    fn is_rating_pending(&self, _cve: &str) -> bool {
+        self.pending_feed(&Scope::Cpe).is_some()
+    }
+
     /// Returns true if the feed is enabled and its first download is running or has failed.
     fn is_pending(&self, _feed: &str) -> bool {
         false

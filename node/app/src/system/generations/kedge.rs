@@ -5,11 +5,11 @@ use crate::error::AppError;
 use crate::handler::Handlers;
 use crate::identity::{Identity, Need};
 use crate::system::generations::{GenerationState, api_generation, read_state};
-use kedge_actors::feeds::{age, difference};
+use kedge_actors::feeds::{age, difference, statements};
 use kedge_api::kedge::generations::{
     DiffGenerations, DiffGenerationsQuery, DriverDifference, FeedAge, FeedHold, FeedProgress,
-    FeedStatus, GenerationDifference, GetFeedStatus, Operations, ReleaseFeeds, RollBackFeeds,
-    RollBackRequest,
+    FeedStatements, FeedStatus, GenerationDifference, GetFeedStatus, Operations, ReleaseFeeds,
+    RollBackFeeds, RollBackRequest,
 };
 use kedge_model::command::Command;
 use kedge_model::feed_sync;
@@ -33,6 +33,11 @@ fn api_progress(feed: feed_sync::FeedProgress) -> FeedProgress {
     }
 }
 
+fn api_statements(statements: statements::FeedStatements) -> FeedStatements {
+    let statements::FeedStatements { feed, counts, warning } = statements;
+    FeedStatements { feed, total: counts.total, skipped: counts.skipped, warning }
+}
+
 fn api_status(status: GenerationState) -> FeedStatus {
     let state = status.state;
     let hold = status.hold.map(|hold| FeedHold {
@@ -50,6 +55,7 @@ fn api_status(status: GenerationState) -> FeedStatus {
         is_first_sync: status.is_syncing && !status.has_synced,
         progress: status.progress.into_iter().map(api_progress).collect(),
         oldest_feed: None,
+        statements: Vec::new(),
     }
 }
 
@@ -75,7 +81,10 @@ async fn get_feed_status(
         tracing::warn!(%error, "failed to determine the age of the vulnerability data");
         None
     });
-    Ok(FeedStatus { oldest_feed: oldest.map(feed_age), ..status })
+    let statements = cx.system().feeds().statements().await.unwrap_or_default();
+
+    let statements = statements.into_iter().map(api_statements).collect();
+    Ok(FeedStatus { oldest_feed: oldest.map(feed_age), statements, ..status })
 }
 
 async fn roll_back_feeds(

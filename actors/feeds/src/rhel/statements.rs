@@ -1,0 +1,214 @@
+//! Collects the product statuses of one CVE by release and package.
+
+use super::products::{Package, Products};
+use super::{Flaw, Id, Remediation};
+use crate::skips::StatementCounts;
+use kedge_artifact::advisory::{FixState, Level, Scope};
+use kedge_artifact::rpm_module::{UNKNOWN_STREAM, is_in_stream};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+
+/// The package that a status applies to.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Key<'a> {
+    pub(super) scope: &'a Scope,
+    pub(super) module: &'a str,
+    pub(super) source: bool,
+    pub(super) name: &'a str,
+    pub(super) architecture: &'a str,
+}
+
+/// The packages of a release that are built and fixed together.
+pub(super) type Group<'a> = (&'a Scope, &'a str);
+
+impl<'a> Key<'a> {
+    pub(super) fn group(&self) -> Group<'a> {
+        (self.scope, self.module)
+    }
+}
+
+/// The statuses of one package, in order of precedence. A fix comes first, because `vex-feed/` also
+/// lists a fixed package as affected in the minor releases that had no erratum of their own.
+#[derive(Default)]
+pub(super) struct PackageStatus<'a> {
+    pub(super) fixes: Vec<(&'a str, Option<&'a Remediation<'a>>)>,
+    /// The module version that has the fix, if the document does not list the module's packages.
+    pub(super) module_fix: Option<(u64, Option<&'a Remediation<'a>>)>,
+    pub(super) open: Option<FixState>,
+    pub(super) undecided: bool,
+    /// True if a package URL marks the package as a source package.
+    pub(super) is_stated_source: bool,
+    /// The products whose ratings apply.
+    pub(super) products: Vec<&'a Id<'a>>,
+    pub(super) statement_count: usize,
+}
+
+impl PackageStatus<'_> {
+    fn is_fixed(&self) -> bool {
+        !self.fixes.is_empty() || self.module_fix.is_some()
+    }
+
+    pub(super) fn is_clean(&self) -> bool {
+        self.open.is_none() && !self.is_fixed() && !self.undecided
+    }
+}
+
+pub(super) type Statements<'a> = BTreeMap<Key<'a>, PackageStatus<'a>>;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Status {
+    Fixed,
+    Affected,
+    UnderInvestigation,
+    NotAffected,
+}
+
+struct Statement<'a> {
+    id: &'a Id<'a>,
+    status: Status,
+    scope: &'a Scope,
+    package: &'a Package,
+}
+
+pub(super) fn collect<'a>(
+    flaw: &'a Flaw<'a>,
+    products: &'a Products<'a>,
+    counts: &mut StatementCounts,
+) -> Statements<'a> {
+    let resolved = resolve(flaw, products, counts);
+    let remedies = Remedies::of(flaw);
+
+    let sources = resolved.iter().filter(|it| it.package.level == Some(Level::Source));
+    let groups_with_sources: BTreeSet<Group<'_>> =
+        sources.map(|it| (it.scope, it.package.module.as_str())).collect();
+
+    let mut modules: HashMap<&str, BTreeSet<&str>> = HashMap::new();
+    for package in resolved.iter().map(|it| it.package).filter(|it| it.module.contains(':')) {
+        modules.entry(&package.name).or_default().insert(&package.module);
+    }
+
+    let mut statements = Statements::new();
+    for statement in &resolved {
+        let package = statement.package;
+        let key = Key {
+            scope: statement.scope,
+            module: module_of(package, &modules),
+            source: package.level == Some(Level::Source),
+            name: &package.name,
+            architecture: &package.architecture,
+        };
+        let status = statements.entry(key).or_default();
+        status.is_stated_source |= key.source;
+        status.statement_count += 1;
+        remedies.apply(statement, status);
+
+        // `vex/` omits the architecture only of unfixed binary packages, which it lists beside
+        // their source. `vex-feed/` also omits it for source packages. A guess must not widen "not
+        // affected" to other packages.
+        let is_binary = package.version.is_empty() && groups_with_sources.contains(&key.group());
+        if package.level.is_none() && !is_binary && statement.status != Status::NotAffected {
+            remedies.apply(statement, statements.entry(Key { source: true, ..key }).or_default());
+        }
+    }
+    statements
+}
+
+/// Returns the statements about the distribution's packages, with the fixes first.
+fn resolve<'a>(
+    flaw: &'a Flaw<'a>,
+    products: &'a Products<'a>,
+    counts: &mut StatementCounts,
+) -> Vec<Statement<'a>> {
+    let mut statements = Vec::new();
+    for (name, ids) in &flaw.product_status {
+        let status = match name.as_str() {
+            "fixed" => Status::Fixed,
+            "known_affected" => Status::Affected,
+            "under_investigation" => Status::UnderInvestigation,
+            "known_not_affected" => Status::NotAffected,
+            _ => {
+                counts.skip("unknown_status", ids.len());
+                continue;
+            }
+        };
+
+        for id in ids {
+            match products.find(&id.0) {
+                Ok((_, package)) if status == Status::Fixed && package.version.is_empty() => {
+                    counts.skip("fix_without_version", 1);
+                }
+                Ok((scope, package)) => statements.push(Statement { id, status, scope, package }),
+                Err(reason) => counts.skip(reason, 1),
+            }
+        }
+    }
+
+    statements.sort_by_key(|statement| statement.status != Status::Fixed);
+    statements
+}
+
+/// Returns the package's module. If only its release shows that it is modular, other statements
+/// about the same package may name the stream.
+fn module_of<'a>(package: &'a Package, modules: &HashMap<&str, BTreeSet<&'a str>>) -> &'a str {
+    if package.module != UNKNOWN_STREAM {
+        return &package.module;
+    }
+
+    let has_version = |module: &&str| {
+        module.split_once(':').is_some_and(|(_, stream)| is_in_stream(&package.version, stream))
+    };
+    let mut named = modules.get(package.name.as_str()).into_iter().flatten().copied();
+    named.find(has_version).unwrap_or(UNKNOWN_STREAM)
+}
+
+/// The remediations by product.
+#[derive(Default)]
+struct Remedies<'a> {
+    errata: HashMap<&'a Id<'a>, &'a Remediation<'a>>,
+    states: HashMap<&'a Id<'a>, FixState>,
+}
+
+impl<'a> Remedies<'a> {
+    fn of(flaw: &'a Flaw<'a>) -> Self {
+        let mut remedies = Self::default();
+        for remedy in &flaw.remediations {
+            let state = match (remedy.category.as_ref(), remedy.details.as_ref()) {
+                ("vendor_fix", _) => {
+                    remedies.errata.extend(remedy.product_ids.iter().map(|id| (id, remedy)));
+                    continue;
+                }
+                // "Will not fix" and "Out of support scope".
+                ("no_fix_planned", _) => FixState::WontFix,
+                ("none_available", "Fix deferred") => FixState::Deferred,
+                ("none_available", _) => FixState::NotFixed,
+                _ => continue,
+            };
+            remedies.states.extend(remedy.product_ids.iter().map(|id| (id, state)));
+        }
+        remedies
+    }
+
+    fn apply(&self, statement: &Statement<'a>, status: &mut PackageStatus<'a>) {
+        let Statement { id, package, .. } = *statement;
+        let erratum = || self.errata.get(id).copied();
+
+        match (statement.status, package.module_version) {
+            (Status::Fixed, Some(version)) => {
+                if status.module_fix.is_none_or(|(known, _)| version < known) {
+                    status.module_fix = Some((version, erratum()));
+                }
+            }
+            (Status::Fixed, None) => {
+                if status.fixes.iter().all(|(known, _)| *known != package.version) {
+                    status.fixes.push((&package.version, erratum()));
+                }
+            }
+            (Status::Affected, _) if !status.is_fixed() => {
+                let state = self.states.get(id).copied().unwrap_or(FixState::NotFixed);
+                status.open.get_or_insert(state);
+            }
+            (Status::UnderInvestigation, _) => status.undecided = true,
+            (Status::Affected | Status::NotAffected, _) => return,
+        }
+        status.products.push(id);
+    }
+}

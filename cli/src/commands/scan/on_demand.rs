@@ -1,0 +1,140 @@
+//! Fetches the data for a scan in steps. Each step runs only if the result so far depends on it
+//! (docs/decisions/041-first-scan.md).
+
+use super::data::{Advisories, Query};
+use crate::Session;
+use crate::commands::db::{Demand, OnDemandDatabase};
+use crate::exit::Failure;
+use kedge_artifact::advisory::{AdvisorySource, Scope};
+use kedge_artifact::finding::Matches;
+use kedge_feeds::SOURCES;
+use kedge_feeds::dataset::Dataset;
+use kedge_feeds::source::GO_ADVISORIES;
+use kedge_matcher::{NVD_DATA_MISSING, has_fips_builds, lacks_rating};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+/// The result with the data that has been fetched so far.
+struct Draft<'a> {
+    query: &'a Query<'a>,
+    advisories: Advisories<'static>,
+    matches: Matches,
+}
+
+pub(super) async fn find(
+    session: &Session,
+    database: &OnDemandDatabase<'_>,
+    query: &Query<'_>,
+) -> Result<(Advisories<'static>, Matches), Failure> {
+    let demand = demand(query);
+    let mut scopes = query.scopes();
+    if query.args.fetch_nvd || query.policy.is_some_and(|it| it.document().needs_cvss()) {
+        scopes.insert(Scope::Cpe);
+    }
+    let mut draft = Draft::new(query, database.get(session, &scopes, demand).await?);
+
+    // Binaries need all of NVD, because a query would reveal their names.
+    if draft.lacks_nvd()
+        && (demand.is_gated || query.args.alpine_unfixed)
+        && scopes.insert(Scope::Cpe)
+    {
+        draft.update(database.get(session, &scopes, demand).await?);
+    }
+
+    let cves = draft.cves_to_rate();
+    if !cves.is_empty() {
+        draft.update(database.rate(session, &cves, &draft.advisories.dataset, demand).await?);
+    }
+
+    if demand.is_gated && draft.depends_on_other_ecosystems(&scopes) {
+        // npm's archive is larger than all others together, and nearly all of it is malware.
+        let feeds = SOURCES.iter().filter(|source| source.default_enabled);
+        scopes.extend(feeds.flat_map(|it| it.ecosystems()).filter(|scope| scope.label() != "npm"));
+        draft.update(database.get(session, &scopes, demand).await?);
+    }
+
+    if draft.lacks_nvd() && !scopes.contains(&Scope::Cpe) {
+        session.ui.note(
+            "NVD has not been downloaded, so findings in binaries may be missing. To download it \
+             once, add --fetch-nvd or a CI gate such as --fail-on",
+        );
+    }
+    Ok((draft.advisories, draft.matches))
+}
+
+fn demand(query: &Query<'_>) -> Demand {
+    let args = query.args;
+    let has_gate = args.fail_on.is_some() || args.fail_on_kev || query.policy.is_some();
+    let reads_fix_states = query.policy.is_some()
+        || !args.ignore_states.is_empty()
+        || query.ignored.iter().any(super::IgnoreFile::reads_fix_states);
+
+    Demand {
+        is_gated: has_gate || args.fetch_nvd || !args.severity.is_empty(),
+        allows_lookup: !args.no_cve_lookup,
+        accepts_ubuntu_summary: !reads_fix_states && !query.sboms().any(has_fips_builds),
+    }
+}
+
+impl<'a> Draft<'a> {
+    fn new(query: &'a Query<'a>, dataset: Arc<Dataset>) -> Self {
+        let advisories = Advisories::local(dataset);
+        let matches = advisories.find(&query.content.sbom, query.options);
+        Self { query, advisories, matches }
+    }
+
+    fn update(&mut self, dataset: Arc<Dataset>) {
+        if dataset.generation() != self.matches.generation {
+            *self = Self::new(self.query, dataset);
+        }
+    }
+
+    fn lacks_nvd(&self) -> bool {
+        self.matches.problems.iter().any(|problem| problem.code == NVD_DATA_MISSING)
+    }
+
+    fn cves_to_rate(&self) -> BTreeSet<String> {
+        let mut cves = BTreeSet::new();
+        if self.matches.enrichment.nvd {
+            return cves;
+        }
+
+        for sbom in self.query.sboms() {
+            cves.extend(self.advisories.cves_to_rate(sbom, self.query.options));
+        }
+
+        // A node's verdict omits the CVEs that NVD has rejected, even if a vendor rates them.
+        if self.query.policy.is_some() {
+            cves.extend(self.matches.findings.iter().flat_map(|finding| finding.cves.clone()));
+        }
+        cves.retain(|cve| kedge_feeds::is_cve(cve));
+        cves
+    }
+
+    /// Advisories of other ecosystems rate a few CVEs that NVD does not. They also name some Go
+    /// modules, which matters if a mirror lacks the archive for Go.
+    fn depends_on_other_ecosystems(&self, scopes: &BTreeSet<Scope>) -> bool {
+        let dataset = &self.advisories.dataset;
+        let lacks_go = scopes.contains(&Scope::of_label("go"))
+            && dataset.part("osv", GO_ADVISORIES).is_none()
+            && !dataset.is_pending("osv");
+        lacks_go || self.matches.findings.iter().any(lacks_rating) && !self.has_failed()
+    }
+
+    /// Returns true if the severity gate fails, regardless of the findings that are still unrated.
+    fn has_failed(&self) -> bool {
+        let Query { args, content, ignored, policy, .. } = *self.query;
+        let Some(threshold) = args.fail_on else { return false };
+        if policy.is_some() || args.fetch_nvd || !args.severity.is_empty() {
+            return false;
+        }
+
+        let mut matches = self.matches.clone();
+        ignored.iter().for_each(|file| file.apply(&content.sbom, &mut matches));
+        super::filter(&mut matches, args);
+        matches
+            .findings
+            .iter()
+            .any(|finding| finding.severity >= threshold && !lacks_rating(finding))
+    }
+}
