@@ -32,6 +32,7 @@ pub(crate) const TABLE: &[(&str, &str)] = &[
     ),
     ("KEDGE_FEEDS_FROM", "shared copy of the vulnerability data (same as --feeds-from)"),
     ("KEDGE_FEEDS_KEYS", "public keys of the shared copy's publisher (same as --feeds-keys)"),
+    ("KEDGE_NO_CVE_LOOKUP", "never send CVE IDs to NVD"),
     ("KEDGE_NVD_API_KEY", "NVD API key"),
     ("NVD_API_KEY", "fallback for KEDGE_NVD_API_KEY"),
     ("KEDGE_OFFLINE", "if true, connect only to the target's registry"),

@@ -45,7 +45,6 @@ const EXPORT: Document = Document {
     ecosystem: None,
     directory: Some("PyPI"),
     updates: Updates::ModifiedIds,
-    fuller: None,
 };
 static AMONG: Source = Source {
     documents: Documents::Listed(&[Document {
@@ -55,10 +54,10 @@ static AMONG: Source = Source {
     ..ANY
 };
 static PACKED: Source = Source {
+    format: Format::Oval(kedge_feeds::source::Dialect::Suse),
     documents: Documents::Listed(&[Document {
         path: "oval/15.xml.bz2",
         updates: Updates::Whole,
-        fuller: Some("oval/15-affected.xml.bz2"),
         ..EXPORT
     }]),
     ..ANY
@@ -462,12 +461,11 @@ async fn a_document_may_be_packed_in_another_way() {
         assert_eq!(found.text(), format!("={name} "));
     }
     assert_eq!(place.fetch(&PACKED, &server.url, 1).await.unwrap().seen.received_bytes, 0);
-    // A more complete document is used for as long as it exists.
+    // A more complete document is preferred, and never replaced by the other one.
     place.put("oval/15-affected.xml.gz", "more");
     assert_eq!(place.fetch(&PACKED, &server.url, 1).await.unwrap().text(), "=more ");
     fs::remove_file(place.path("oval/15-affected.xml.gz")).unwrap();
-    let found = place.fetch(&PACKED, &server.url, 1).await.unwrap();
-    assert_eq!(found.text(), "=oval/15.xml.gz ");
+    assert_eq!(place.fetch(&PACKED, &server.url, 1).await.err().as_deref(), Some("absent"));
 }
 
 #[tokio::test]

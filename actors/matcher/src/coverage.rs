@@ -1,6 +1,6 @@
 //! Tracks which packages were checked against which data, and reports the gaps.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use kedge_artifact::advisory::{AdvisorySource, Scope, SeverityRank};
 use kedge_artifact::finding::{Coverage, Finding};
@@ -36,21 +36,25 @@ pub fn lacks_rating(finding: &Finding) -> bool {
     finding.severity == SeverityRank::Unknown && !finding.cves.is_empty()
 }
 
-/// Returns a gap if findings have no severity while a feed that may rate them is pending.
+/// Returns a gap if findings have no severity while a feed that may rate them is pending. A rating
+/// from another ecosystem does not close the gap for `rated_by_nvd`, because NVD's may be higher.
 pub(crate) fn pending_ratings(
     findings: &[Finding],
+    rated_by_nvd: &BTreeSet<String>,
     source: &dyn AdvisorySource,
 ) -> Option<Problem> {
-    let unrated = || findings.iter().filter(|finding| lacks_rating(finding));
-    let awaits_nvd =
-        |finding: &&Finding| finding.cves.iter().any(|it| source.is_rating_pending(it));
-    if let count @ 1.. = unrated().filter(awaits_nvd).count() {
+    let awaits_nvd = |finding: &&Finding| {
+        let mut cves =
+            finding.cves.iter().filter(|cve| lacks_rating(finding) || rated_by_nvd.contains(*cve));
+        cves.any(|cve| source.is_rating_pending(cve))
+    };
+    if let count @ 1.. = findings.iter().filter(awaits_nvd).count() {
         let what = format!("NVD has not been downloaded yet: findings without a severity: {count}");
         return Some(Problem::error(RATINGS_MISSING, "", what));
     }
 
     let feed = ["osv", "bitnami"].into_iter().find(|feed| source.is_pending(feed))?;
-    let count = unrated().count();
+    let count = findings.iter().filter(|finding| lacks_rating(finding)).count();
     let what = format!(
         "the {feed} feed has not been downloaded yet: findings without a severity: {count}"
     );

@@ -312,7 +312,11 @@ impl<'a> Run<'a> {
         problems.extend(headers::remark(&self.sbom.packages));
         problems.extend(go_by_version(self.sbom, &self.findings));
         problems.extend(coverage::unfixed_without_nvd(self.context, self.source));
-        problems.extend(coverage::pending_ratings(&self.findings, self.source));
+        problems.extend(coverage::pending_ratings(
+            &self.findings,
+            &self.ratings.unrated,
+            self.source,
+        ));
         let (coverage, mut uncovered) = self.coverage.finish(self.sbom, self.source);
         problems.append(&mut uncovered);
         problems.extend(coverage::pending_supplements(

@@ -86,6 +86,7 @@ mod tests {
             rows: 0,
             skipped: 0,
             changed_until: None,
+            statements: Default::default(),
             segment: None,
         };
         let driver = |(name, inputs): &(&str, &[Read<'_>])| DriverManifest {

@@ -58,7 +58,7 @@ fn write(folder: &Path, out: &Path, edit: &mut dyn FnMut(&mut Item)) -> Result<S
             bytes: document.bytes()?,
             // A real sync computes this during the download.
             digest: "0".repeat(64),
-            changed_until: None,
+            ..Origin::default()
         });
         document.parse(&mut |mut item| {
             edit(&mut item);

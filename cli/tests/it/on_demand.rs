@@ -42,15 +42,12 @@ fn scan(home: &Home, flags: &[&str]) -> (String, Vec<String>) {
 }
 
 #[test]
-fn a_scan_fetches_its_data_and_nvd_only_for_a_gate() {
+fn a_scan_fetches_its_data_and_ratings_once() {
     let home = home();
     let offline = home.run(&["scan", "app.tar", "--offline"]);
     assert!(offline.code == 1 && offline.stderr.contains("[database_missing]"), "{offline:?}");
-    assert_eq!(scan(&home, &[]), ("unknown".into(), vec!["ratings_missing".to_owned()]));
-    let status = home.ok(&["db", "status"]);
-    assert!(status.stderr.contains("not downloaded yet: nvd"), "{status:?}");
-    assert_eq!(scan(&home, &["--offline", "--fail-on", "critical"]).1, ["ratings_missing"]);
-    assert_eq!(scan(&home, &["--fail-on", "critical"]), ("critical".into(), vec![]));
+    assert_eq!(scan(&home, &[]), ("critical".into(), vec![]));
+    assert_eq!(scan(&home, &["--offline", "--fail-on", "critical"]), ("critical".into(), vec![]));
     let again = home.ok(&["scan", "app.tar"]);
     assert!(!again.stderr.contains("Fetched feeds"), "{again:?}");
 }
@@ -189,4 +186,22 @@ fn a_gate_finds_a_go_module_in_an_advisory_of_another_ecosystem() {
     fs::write(home.path("go.json"), sbom.to_string()).unwrap();
     let run = home.run(&["scan", "sbom:go.json", "--fail-on", "high"]);
     assert!(run.code == 2 && run.stdout.contains("GHSA-2030-1"), "{run:?}");
+}
+
+#[test]
+fn a_rating_from_another_ecosystem_does_not_replace_a_missing_one_from_nvd() {
+    let home = home();
+    let record = home.path("mirror/github.com/bitnami/vulndb/data/BIT-tool-2030-0002.json");
+    let advisory = json!({
+        "id": "BIT-tool-2030-0002", "aliases": ["CVE-2030-0002"], "database_specific": {"severity": "Low"},
+        "affected": [{"package": {"ecosystem": "Bitnami", "name": "tool"}, "versions": ["1"]}],
+    });
+    fs::create_dir_all(record.parent().unwrap()).unwrap();
+    fs::write(record, advisory.to_string()).unwrap();
+
+    home.ok(&["db", "update", "--scope", "debian:12,pypi,bitnami"]);
+    assert_eq!(scan(&home, &[]), ("low".into(), vec!["ratings_missing".to_owned()]));
+
+    home.ok(&["db", "update"]);
+    assert_eq!(scan(&home, &[]), ("critical".into(), vec![]));
 }

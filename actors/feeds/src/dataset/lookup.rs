@@ -315,6 +315,7 @@ mod tests {
             bytes: 1,
             digest: "0".repeat(64),
             changed_until: None,
+            statements: Default::default(),
         });
         ["django", "other"].into_iter().for_each(|name| part.add(advisory(name, &scope)));
         let mut builder = GenerationBuilder::new(Vec::new()).unwrap();

@@ -190,6 +190,6 @@ mod tests {
             Some(("3.1", "perl", "5.8.4-8"))
         );
         assert_eq!(fix("[etch] - clamav <end-of-life>"), Some(("4", "clamav", "<end-of-life>")));
-        assert_eq!(fix("[nosuch] - a 1"), None);
+        assert_eq!(fix("[newer] - a 1"), Some(("newer", "a", "1")));
     }
 }

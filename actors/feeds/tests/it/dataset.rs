@@ -151,7 +151,7 @@ fn deleted_records_vanish_and_retired_releases_stay() {
     let current = [distro("debian", "12")].into();
     let (rows, origin) = previous.retired_rows("debian", TRACKER, &current).unwrap().unwrap();
     assert_eq!(origin.fetched, Timestamp(1000), "old data keeps its age");
-    assert_eq!(builder.commit(rows, 0).unwrap().rows, 6);
+    assert_eq!(builder.commit(rows, 0).unwrap().rows, 7);
 
     let data = open(builder.finish(Timestamp(2001)).unwrap().0);
     assert_eq!(data.by_id("PYSEC-2030-1").unwrap(), []);
@@ -169,7 +169,7 @@ fn manifest_lists_sources_licenses_and_digests() {
     assert_eq!(alma.licence, "MIT");
     assert_eq!(manifest.input("alma", ALMA).unwrap().records, 1);
     assert_eq!(manifest.input("kev", KEV).unwrap().digest.len(), 64);
-    assert_eq!(manifest.input("debian", TRACKER).unwrap().rows, 9);
+    assert_eq!(manifest.input("debian", TRACKER).unwrap().rows, 10);
 }
 
 #[test]

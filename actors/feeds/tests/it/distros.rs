@@ -310,3 +310,20 @@ fn rejects_a_repository_without_a_release() {
     assert!(crate::support::read("amazon", "3/core/mirror.list", &bytes).is_err());
     assert_eq!(advisories("amazon", AMAZON, &bytes).0.len(), 1);
 }
+
+#[test]
+fn a_debian_urgency_rates_only_its_own_release() {
+    let tracker = br#"{"xz": {"CVE-2030-0001": {"releases": {
+        "bookworm": {"status": "resolved", "fixed_version": "0", "urgency": "unimportant"},
+        "bullseye": {"status": "open", "urgency": "low"},
+        "trixie": {"status": "open", "urgency": "not yet assigned"}}}}}"#;
+    let (all, _) = advisories("debian", "tracker/data/json", tracker);
+
+    let rank = |release| {
+        let scope = distro("debian", release);
+        let record = all.iter().find(|it| it.affected.iter().any(|row| row.scope == scope));
+        record.unwrap().vulnerability.severities.first().map(|rating| rating.rank)
+    };
+    assert_eq!(rank("11"), Some(SeverityRank::Low));
+    assert_eq!(rank("13"), None);
+}

@@ -7,8 +7,8 @@ use kedge_artifact::advisory::{
 use kedge_feeds::Item;
 
 fn row<'a>(all: &'a [Advisory], id: &str, scope: &str) -> &'a kedge_artifact::advisory::Affected {
-    let record = all.iter().find(|a| a.vulnerability.id == id).unwrap();
-    record.affected.iter().find(|row| row.scope.label() == scope).unwrap()
+    let records = all.iter().filter(|a| a.vulnerability.id == id);
+    records.flat_map(|record| &record.affected).find(|row| row.scope.label() == scope).unwrap()
 }
 
 #[test]
@@ -145,10 +145,10 @@ fn debian_states_and_urgencies() {
     check("CVE-2030-5002", "debian:10", Verdict::Affected, FixState::WontFix);
     check("TEMP-0000000-ABCDEF", "debian:12", Verdict::Affected, FixState::NotFixed);
     let first = all.iter().find(|a| a.vulnerability.id == "CVE-2030-5001").unwrap();
-    assert_eq!(first.affected.len(), 3, "an undetermined release has no row");
+    assert_eq!(report.statements.skipped["undetermined"], 1);
     assert_eq!(first.vulnerability.severities[0].rank, SeverityRank::High);
     assert_eq!(first.affected[0].level, Level::Source);
-    assert!(report.problems.iter().any(|p| p.place == "nosuchrelease"));
+    check("TEMP-0000000-ABCDEF", "debian:nosuchrelease", Verdict::Affected, FixState::NotFixed);
 }
 
 #[test]

@@ -13,6 +13,9 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
+/// Log4Shell, which every complete copy of NVD has.
+const KNOWN_CVE: &str = "CVE-2021-44228";
+
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Page {
@@ -51,27 +54,42 @@ pub(crate) async fn fetch(
     Ok(Some(Content { changes: blocking(&site.base, pack).await?, ..content }))
 }
 
+/// An empty response means that all IDs are reserved only if the server returns a known CVE.
 async fn batch(
     site: &Site<'_>,
     path: &str,
     cves: &[&str],
 ) -> Result<Option<Vec<Value>>, FetchError> {
+    let Some(page) = request(site, path, cves).await? else { return Ok(None) };
+    if page.vulnerabilities.is_empty() {
+        let control = request(site, path, &[KNOWN_CVE]).await?;
+        if control.is_none_or(|control| control.vulnerabilities.is_empty()) {
+            return Ok(None);
+        }
+    }
+
+    records(page, cves).map_err(|error| malformed(site, path, &error))
+}
+
+fn malformed(site: &Site<'_>, path: &str, error: &serde_json::Error) -> FetchError {
+    let what = format!("the response is not the expected JSON: {error}");
+    FetchError::Content { place: site.base.join(path).to_string(), what }
+}
+
+async fn request(site: &Site<'_>, path: &str, cves: &[&str]) -> Result<Option<Page>, FetchError> {
     let place = site.base.join(&format!("{path}?cveIds={}", cves.join(",")));
     let bytes = match site.bytes(&place, PAGE_BYTES, None).await? {
         FetchOutcome::Fresh(bytes, _) => bytes,
         FetchOutcome::Absent | FetchOutcome::Unchanged => return Ok(None),
     };
 
-    records(&bytes, cves).map_err(|error| {
-        let what = format!("the response is not the expected JSON: {error}");
-        FetchError::Content { place: place.to_string(), what }
-    })
+    serde_json::from_slice(&bytes).map(Some).map_err(|error| malformed(site, path, &error))
 }
 
 /// Returns one record for each ID, or `None` if the server ignored the query, as a static mirror
 /// does.
-fn records(response: &[u8], cves: &[&str]) -> Result<Option<Vec<Value>>, serde_json::Error> {
-    let Page { total_results, mut vulnerabilities } = serde_json::from_slice(response)?;
+fn records(page: Page, cves: &[&str]) -> Result<Option<Vec<Value>>, serde_json::Error> {
+    let Page { total_results, mut vulnerabilities } = page;
     if total_results != vulnerabilities.len() {
         return Ok(None);
     }

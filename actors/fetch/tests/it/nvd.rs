@@ -1,9 +1,9 @@
 //! NVD from its yearly files and the file of recent changes.
 
-use crate::server::Server;
+use crate::server::{Reply, Server};
 use crate::support::{TestDir, opened, reason, run, testdata};
 use kedge_artifact::advisory::{AdvisorySource, Scope};
-use kedge_fetch::SyncOutcome;
+use kedge_fetch::{NvdSelection, SyncOutcome};
 use std::io::Write;
 
 const FILES: &str = "nvd.nist.gov/feeds/json/cve/2.0/nvdcve-2.0-";
@@ -107,4 +107,66 @@ async fn the_files_replace_the_api_only_when_all_have_arrived() {
     put(&place, "2002", &[("CVE-1999-0001", 1)]);
     let (from_files, _) = sync(&place, &server, Some(&failed)).await;
     assert_eq!(opened(&from_files).manifest().drivers[0].records, 4);
+}
+
+#[tokio::test]
+async fn a_missing_current_year_is_a_gap_after_its_first_week() {
+    let place = mirror();
+    put(&place, "modified", &[("CVE-2004-0001", 20)]);
+    let server = Server::files(&place.path("mirror")).await;
+
+    let (outcome, names) = sync(&place, &server, None).await;
+
+    assert_eq!(names.iter().filter(|name| *name == "/2004").count(), 2);
+    assert!(opened(&outcome).is_rating_pending("CVE-2004-0002"));
+    assert!(!opened(&outcome).is_rating_pending("CVE-2003-0002"));
+}
+
+#[tokio::test]
+async fn missing_files_do_not_start_a_download_from_the_api() {
+    let place = mirror();
+    place.put(API, &testdata("nvd.json"));
+    let server = Server::files(&place.path("mirror")).await;
+    let (first, _) = sync(&place, &server, None).await;
+
+    place.remove(&format!("{FILES}modified.json.gz"));
+    let (second, names) = sync(&place, &server, Some(&first)).await;
+
+    assert!(reason(&second, "nvd").contains("the file is missing"));
+    assert!(names.iter().all(|name| name == "/modified"), "{names:?}");
+}
+
+/// Looks one CVE up at an API that has only the record `known`.
+async fn look_up(cve: &str, known: &'static str) -> SyncOutcome {
+    let server = Server::start(move |request| {
+        let record = serde_json::json!({"cve": {"id": known}});
+        let records = Vec::from_iter(request.target.contains(known).then_some(record));
+        let page = serde_json::json!({"totalResults": records.len(), "vulnerabilities": records});
+        Reply::new(200, page.to_string())
+    })
+    .await;
+
+    let place = TestDir::new();
+    let mut options = place.options(1000);
+    options.mirror = Some(server.url.parse().unwrap());
+    options.drivers.insert("nvd".into());
+    options.nvd = NvdSelection::Cves([cve.to_owned()].into());
+    run(&options, None).await
+}
+
+#[tokio::test]
+async fn a_lookup_covers_only_its_own_cves() {
+    let outcome = look_up("CVE-2030-0001", "CVE-2030-0001").await;
+
+    assert!(!opened(&outcome).is_rating_pending("CVE-2030-0001"));
+    assert!(opened(&outcome).is_rating_pending("CVE-2030-0002"));
+    assert_eq!(opened(&outcome).coverage(&Scope::Cpe), None);
+}
+
+#[tokio::test]
+async fn an_empty_response_counts_only_from_an_api_that_has_data() {
+    let reserved = look_up("CVE-2030-0001", "CVE-2021-44228").await;
+    assert!(!opened(&reserved).is_rating_pending("CVE-2030-0001"));
+
+    assert!(look_up("CVE-2030-0001", "CVE-1999-0001").await.dataset.is_none());
 }

@@ -120,3 +120,26 @@ async fn odd_targets_are_refused() {
         client().blob_bytes(&fake.endpoint(), "a", &descriptor(b"x"), 10).await.unwrap_err();
     assert_eq!(error.code(), "registry_redirect_refused");
 }
+
+#[tokio::test]
+async fn a_second_registry_gets_an_anonymous_token() {
+    let tokens = Fake::http_at("127.0.0.2", |_| Reply::ok(r#"{"token":"second"}"#)).await;
+    let challenge = format!("Bearer realm=\"{}\"", tokens.url("/token"));
+    let second = Fake::http_at("127.0.0.2", move |seen| match seen.authorization() {
+        Some("Bearer second") => Reply::ok(MANIFEST),
+        _ => Reply::new(401, &[("WWW-Authenticate", &challenge)], ""),
+    })
+    .await;
+    let to = second.url("/v2/b/manifests/latest");
+    let first = Fake::http(move |seen| match seen.authorization() {
+        Some(_) => Reply::redirect(&to),
+        None => Reply::new(401, &[BASIC_CHALLENGE], ""),
+    })
+    .await;
+
+    open_client().resolve(&first.endpoint_as_bob(), &first.reference("a")).await.unwrap();
+
+    assert_eq!(second.seen()[0].authorization(), None);
+    assert_eq!(tokens.seen_with_probes()[0].authorization(), None);
+    assert_eq!(tokens.seen_with_probes()[0].path, "/token?scope=repository%3Ab%3Apull");
+}

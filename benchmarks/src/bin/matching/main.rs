@@ -191,6 +191,7 @@ fn build() -> Data {
             bytes: 1,
             digest: "0".repeat(64),
             changed_until: None,
+            statements: Default::default(),
         });
         for item in items {
             if let Item::Advisory(advisory) = &item {

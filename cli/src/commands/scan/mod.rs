@@ -170,6 +170,17 @@ impl ScanArgs {
         }
     }
 
+    fn match_options(&self) -> MatchOptions {
+        MatchOptions {
+            by_cve: self.by_cve,
+            development: self.dev,
+            kernel_headers: self.show_suppressed,
+            extended_support: self.extended_support,
+            nvd_for_alpine: self.alpine_unfixed,
+            ..MatchOptions::default()
+        }
+    }
+
     const fn wants_plan(&self) -> bool {
         self.fix_plan || !self.base.is_empty()
     }
@@ -228,15 +239,10 @@ pub(crate) async fn run(session: &Session, mut args: ScanArgs) -> Result<Exit, F
         signatures::apply(session, trust.as_ref(), policy.as_ref(), registry, &mut content).await?;
     let bases = bases.read(session, &args, &content).await?;
     let options = MatchOptions {
-        by_cve: args.by_cve,
         vex: statements.sources(),
         attached_vex,
         products: vex::products(&content),
-        development: args.dev,
-        kernel_headers: args.show_suppressed,
-        extended_support: args.extended_support,
-        nvd_for_alpine: args.alpine_unfixed,
-        ..MatchOptions::default()
+        ..args.match_options()
     };
     let query = data::Query {
         args: &args,

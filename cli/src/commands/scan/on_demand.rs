@@ -44,6 +44,11 @@ pub(super) async fn find(
     let cves = draft.cves_to_rate();
     if !cves.is_empty() {
         draft.update(database.rate(session, &cves, &draft.advisories.dataset, demand).await?);
+
+        // A mirror with only NVD's API delivers all of NVD, which then needs its overrides.
+        if draft.matches.enrichment.nvd {
+            draft.update(database.get(session, &scopes, demand).await?);
+        }
     }
 
     if demand.is_gated && draft.depends_on_other_ecosystems(&scopes) {
@@ -118,23 +123,6 @@ impl<'a> Draft<'a> {
         let lacks_go = scopes.contains(&Scope::of_label("go"))
             && dataset.part("osv", GO_ADVISORIES).is_none()
             && !dataset.is_pending("osv");
-        lacks_go || self.matches.findings.iter().any(lacks_rating) && !self.has_failed()
-    }
-
-    /// Returns true if the severity gate fails, regardless of the findings that are still unrated.
-    fn has_failed(&self) -> bool {
-        let Query { args, content, ignored, policy, .. } = *self.query;
-        let Some(threshold) = args.fail_on else { return false };
-        if policy.is_some() || args.fetch_nvd || !args.severity.is_empty() {
-            return false;
-        }
-
-        let mut matches = self.matches.clone();
-        ignored.iter().for_each(|file| file.apply(&content.sbom, &mut matches));
-        super::filter(&mut matches, args);
-        matches
-            .findings
-            .iter()
-            .any(|finding| finding.severity >= threshold && !lacks_rating(finding))
+        lacks_go || self.matches.findings.iter().any(lacks_rating)
     }
 }
