@@ -139,7 +139,8 @@ def change(url: str, folder: pathlib.Path, changed: str) -> None:
     feeds(folder, changed)
     before, since, began = client.judged(), client.newest_job(), time.monotonic()
     client.sync_feeds()
-    wait_until("all verdicts are new", lambda: client.is_idle(since))
+    wait_until("the refresh has ended", lambda: client.is_idle(since))
+    client.wait_for_verdicts()
     print(f"{time.monotonic() - began:.1f} s, {client.judged() - before}")
 
 

@@ -103,6 +103,20 @@ class Client:
         counts = re.findall(r"^kedge_policy_evaluations_total.* (\d+)$", self.call("GET", "/metrics").decode(), re.M)
         return sum(map(int, counts))
 
+    def wait_for_verdicts(self) -> None:
+        """The reconciler needs the complete findings table. A run ends when it finds no outdated verdict."""
+        def runs() -> int:
+            pattern = r'^kedge_task_duration_seconds_count.*"reconcile_verdicts".* (\d+)$'
+            return sum(map(int, re.findall(pattern, self.call("GET", "/metrics").decode(), re.M)))
+
+        def is_current() -> bool:
+            return not any(row["verdict_outdated"] for row in self.get("/kedge/v1/assets?limit=500")["rows"])
+
+        wait_until("all findings are listed", lambda: self.get("/kedge/v1/findings?limit=0")["coverage"]["pending"] == 0)
+        wait_until("a sample of verdicts is current", is_current)
+        before = runs()
+        wait_until("the reconciler has finished", lambda: runs() > before)
+
     def newest_job(self) -> int:
         return max((int(job["id"]) for job in self.get("/kedge/v1/jobs?limit=1")["jobs"]), default=0)
 

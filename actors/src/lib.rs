@@ -21,6 +21,7 @@ pub mod metrics;
 pub mod notifications;
 pub mod options;
 pub mod proxy;
+pub mod reconcile;
 pub mod registries;
 pub mod remote;
 pub mod reports;

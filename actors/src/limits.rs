@@ -79,7 +79,7 @@ pub const EVALUATE_DEADLINE: Duration = Duration::from_secs(300);
 pub const REFRESH_DEADLINE: Duration = Duration::from_secs(3_600);
 /// Images read from the state per batch during a refresh or search.
 pub const IMAGES_AT_A_TIME: usize = 256;
-/// Images whose verdicts a refresh commits together.
+/// Images whose verdicts or changed findings are committed together.
 pub const REFRESHED_AT_A_TIME: usize = 128;
 /// Unchanged verdicts that a node remembers as current, at about 600 bytes each.
 pub const CONFIRMED_VERDICTS_MAX: usize = 50_000;
@@ -100,13 +100,31 @@ pub const DAY_INTERVAL: Duration = Duration::from_secs(3_600);
 /// Interval between checks for expired exceptions. This is also the maximum delay before their
 /// images are re-evaluated.
 pub const EXCEPTIONS_INTERVAL: Duration = Duration::from_secs(60);
-/// Interval between searches for sources whose recorded verdict may be out of date.
-pub const SOURCE_VERDICTS_INTERVAL: Duration = Duration::from_secs(15);
+/// Repositories of one image whose waivers are compared for a list of findings. If an image has
+/// more, its lists apply no waiver that is limited to repositories. Its verdicts still do.
+pub const WAIVER_REPOSITORIES_MAX: usize = 32;
+/// How often the leader looks for outdated verdicts. It scans only after a write or an expiry.
+pub const RECONCILE_INTERVAL: Duration = Duration::from_millis(500);
+/// The pause after a scan that found nothing, as a multiple of its duration. Scans thus take at
+/// most a tenth of one processor.
+pub const RECONCILE_PAUSE_FACTOR: u32 = 9;
+/// The longest time between two scans.
+pub const RECONCILE_IDLE_MAX: Duration = Duration::from_secs(60);
+/// The pause after an account's scan failed, for example because the feed data is unreadable.
+pub const RECONCILE_ERROR_PAUSE: Duration = Duration::from_secs(5);
+/// The first backoff for an asset that cannot be evaluated. It doubles with each failure.
+pub const RECONCILE_RETRY_MIN: Duration = Duration::from_secs(1);
+/// The longest backoff for such an asset.
+pub const RECONCILE_RETRY_MAX: Duration = Duration::from_secs(600);
+/// The shortest time between two verifications of a damaged generation, which read all its files.
+pub const FEED_REPAIR_INTERVAL: Duration = Duration::from_secs(10);
+/// How long a jump of the system clock must last before first-seen times follow it backward.
+pub const CLOCK_STEP_ACCEPTED_AFTER: Duration = Duration::from_secs(24 * 3_600);
 /// How long after its upload a source is evaluated even if it is not a current asset.
 pub const NEW_SOURCE_MS: i64 = 3_600_000;
 /// How often alerts are reconciled and images are checked for verdicts from an older policy.
 pub const ALERTS_INTERVAL: Duration = Duration::from_secs(60);
-/// Images re-evaluated after a policy change before it is the next account's turn.
+/// Assets re-evaluated before it is the next account's turn.
 pub const REEVALUATED_AT_A_TIME: usize = 2_000;
 /// Failing verdicts whose reasons are cached: several pages of alerts.
 pub const REASONS_KEPT_MAX: usize = 4_000;

@@ -13,6 +13,7 @@ use crate::images::imported::Imports;
 use crate::images::reanalysis::Reanalysis;
 use crate::images::results::Results;
 use crate::notifications::Notifications;
+use crate::reconcile::Reconciler;
 use crate::registries::lookup::Registries;
 use crate::remote::dispatch::Dispatcher;
 use crate::reports::Reports;
@@ -32,6 +33,7 @@ pub(crate) struct Services {
     pub(crate) reanalysis: Reanalysis,
     pub(crate) matcher: Arc<Matcher>,
     pub(crate) evaluator: Arc<Evaluator>,
+    pub(crate) reconciler: Reconciler,
     pub(crate) joiner: Joiner,
     pub(crate) imports: Imports,
     pub(crate) feeds: Arc<Feeds>,
@@ -71,6 +73,7 @@ impl Services {
             ),
             analyzer,
             notifications: Notifications::new(Arc::clone(&shared)),
+            reconciler: Reconciler::default(),
             joiner,
             imports,
             archives: Archives::new(Arc::clone(&shared), Arc::clone(&results)),

@@ -337,6 +337,7 @@ fn share(parts: Parts) -> Result<Arc<Shared>, StartError> {
         ..Default::default()
     };
     Ok(Arc::new(Shared {
+        running: Default::default(),
         node: handle.identity().node,
         registry: Client::new(registry_options)?,
         metrics: Metrics::default(),

@@ -219,6 +219,11 @@ pub(crate) fn cluster_options(config: &Config) -> Result<kedge_cluster::Options>
     options.disk_reserve_bytes = config.store.disk_reserve_mib << 20;
     options.snapshot_every_entries = config.store.snapshot_every_entries;
     crate::VERSION.clone_into(&mut options.version);
+
+    let system_clock = options.clock;
+    let offset = config.clock_offset.clone();
+    options.clock = std::sync::Arc::new(move || system_clock().saturating_add(offset.ms()));
+
     if let Some(listen) = config.peer_listen_address()? {
         options.peering = Peering::Listen(PeerOptions {
             listen,

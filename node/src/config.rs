@@ -5,8 +5,10 @@
 //! the variables of Anchore's Harbor adapter.
 
 mod adapter;
+mod clock_offset;
 mod cluster;
 
+pub use clock_offset::ClockOffset;
 pub use cluster::ClusterConfig;
 
 use crate::environment::{self, Environment, nearest};
@@ -31,6 +33,9 @@ pub struct Config {
     /// Whether the node was started by `kedge demo`.
     #[serde(skip)]
     pub is_demo: bool,
+    /// Lets tests move the node's clock.
+    #[serde(skip)]
+    pub clock_offset: ClockOffset,
     /// Directory for all of the node's data.
     pub data_dir: PathBuf,
     /// `ADDR:PORT` of the REST API.
@@ -100,6 +105,7 @@ impl Default for Config {
     fn default() -> Self {
         Self {
             is_demo: false,
+            clock_offset: ClockOffset::default(),
             data_dir: DEFAULT_DATA_DIR.into(),
             listen: DEFAULT_LISTEN.into(),
             tls: TlsConfig::default(),

@@ -303,6 +303,8 @@ keyspaces! {
     AttachedDocuments = 0xd5, Account;
     /// The kinds of attachment that signers are limited to, by (account, name).
     SignerKinds = 0xd6, Account;
+    /// The latest evaluation of each asset, by (account, digest, policy, name).
+    VerdictStatuses = 0xd7, Account;
 }
 
 /// Builds a key component by component.

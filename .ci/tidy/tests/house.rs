@@ -76,6 +76,10 @@ const SPAWN_DIRECTLY: &[&str] = &[
     "benchmarks/",
 ];
 
+/// Only the assessment prepares the inputs of the matcher and the policy engine.
+const CALL_THE_ENGINES: &[&str] =
+    &["actors/assess/", "actors/matcher/", "actors/policy/", "benchmarks/", "fuzz/"];
+
 #[test]
 fn libraries_stay_behind_their_seams() {
     let fences = [
@@ -91,6 +95,10 @@ fn libraries_stay_behind_their_seams() {
         Fence { word: "openraft::", allowed: &["cluster/src/consensus/"] },
         Fence { word: "tarpc::", allowed: &["cluster/peer/src/rpc/"] },
         Fence { word: "axum::", allowed: &["node/rest/", "node/src/", "node/testkit/"] },
+        Fence { word: "Matching {", allowed: CALL_THE_ENGINES },
+        Fence { word: "find_matches", allowed: CALL_THE_ENGINES },
+        Fence { word: "ImageFacts", allowed: CALL_THE_ENGINES },
+        Fence { word: "kedge_policy::ImageFacts", allowed: CALL_THE_ENGINES },
         Fence { word: "tokio::spawn", allowed: SPAWN_DIRECTLY },
         Fence { word: "tokio::task::spawn_blocking", allowed: SPAWN_DIRECTLY },
         Fence { word: "ractor::", allowed: &["actors/src/"] },
@@ -142,7 +150,7 @@ fn mentions(line: &str, word: &str) -> bool {
     })
 }
 
-const ENGINES: [&str; 10] = [
+const ENGINES: [&str; 11] = [
     "version",
     "inflate",
     "sbom",
@@ -151,6 +159,7 @@ const ENGINES: [&str; 10] = [
     "feeds",
     "matcher",
     "policy",
+    "assess",
     "plan",
     "report",
 ];

@@ -7,7 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 
 /// Source paths that create problems.
-const SOURCES: [&str; 10] = [
+const SOURCES: [&str; 11] = [
+    "actors/src/signatures/",
     "storage/artifact/src",
     "actors/sbom/src",
     "actors/catalogers/src",

@@ -70,7 +70,7 @@ pub(crate) fn pending_supplements(
 ) -> Vec<Problem> {
     let gap = |feed: &str, effect: &str| {
         let what = format!("the {feed} feed has not been downloaded yet: {effect}");
-        Problem::error("feed_missing", "", what)
+        Problem::error("feed_missing", feed, what)
     };
 
     let mut gaps = Vec::new();

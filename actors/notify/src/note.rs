@@ -9,6 +9,8 @@ pub struct AssetNote {
     pub is_running: bool,
     /// The most urgent finding.
     pub finding: AssetFinding,
+    /// Set if the package's other findings need a later version than this finding.
+    pub upgrade_to: Option<String>,
     pub finding_count: u64,
     pub package_count: u64,
 }
@@ -22,7 +24,8 @@ impl AssetNote {
         let (flags, counts) =
             ([self.is_running, *known_exploited], [self.finding_count, self.package_count]);
         let mut encodings = (1..=bytes_max).rev().map(|chars_max| {
-            let texts = [id, package, version, fixed_in].map(|text| line(text, chars_max));
+            let texts = [id, package, version, fixed_in].into_iter().chain(&self.upgrade_to);
+            let texts: Vec<String> = texts.map(|text| line(text, chars_max)).collect();
             serde_json::json!([texts, severity, flags, counts]).to_string()
         });
         encodings.find(|text| text.len() <= bytes_max).unwrap_or_default()
@@ -30,21 +33,23 @@ impl AssetNote {
 
     /// Returns `None` for a plain text note.
     pub(crate) fn decode(stored: &str) -> Option<Self> {
-        let (texts, severity, flags, counts): ([String; 4], String, [bool; 2], [u64; 2]) =
+        let (mut texts, severity, flags, counts): (Vec<String>, String, [bool; 2], [u64; 2]) =
             serde_json::from_str(stored).ok()?;
-        let [id, package, version, fixed_in] = texts;
+        let upgrade_to = texts.split_off(texts.len().min(4)).pop();
+        let [id, package, version, fixed_in] = texts.try_into().ok()?;
         let ([is_running, known_exploited], [finding_count, package_count]) = (flags, counts);
         let finding = AssetFinding { id, severity, known_exploited, package, version, fixed_in };
-        Some(Self { is_running, finding, finding_count, package_count })
+        Some(Self { is_running, finding, upgrade_to, finding_count, package_count })
     }
 
     #[must_use]
     pub fn text(&self) -> String {
         let AssetFinding { id, package, version, fixed_in, .. } = &self.finding;
         let running = if self.is_running { "running; " } else { "" };
-        let fix = match fixed_in.as_str() {
-            "" => "no fix yet".to_owned(),
-            version => format!("fixed in {version}"),
+        let fix = match (fixed_in.as_str(), &self.upgrade_to) {
+            ("", _) => "no fix yet".to_owned(),
+            (version, None) => format!("fixed in {version}"),
+            (_, Some(version)) => format!("upgrade to {version}"),
         };
         let more = match (self.finding_count, self.package_count) {
             (0 | 1, _) => String::new(),
@@ -56,9 +61,11 @@ impl AssetNote {
 
     pub(crate) fn details(&self) -> AssetDetails {
         let AssetFinding { id, package, version, fixed_in, .. } = &self.finding;
+        let target = self.upgrade_to.as_ref().unwrap_or(fixed_in);
+        let others = if self.upgrade_to.is_some() { " and other findings" } else { "" };
         let fix = (!fixed_in.is_empty()).then(|| Fix {
-            change: format!("Upgrade {package} {version} → {fixed_in}"),
-            description: format!("Fixes {id}."),
+            change: format!("Upgrade {package} {version} → {target}"),
+            description: format!("Fixes {id}{others}."),
             ..Fix::default()
         });
         AssetDetails {
@@ -86,7 +93,23 @@ mod tests {
             version: "1.0".into(),
             fixed_in: "1.1".into(),
         };
-        AssetNote { is_running: true, finding, finding_count: 3, package_count: 2 }
+        AssetNote {
+            is_running: true,
+            finding,
+            upgrade_to: None,
+            finding_count: 3,
+            package_count: 2,
+        }
+    }
+
+    #[test]
+    fn a_note_advises_the_version_that_fixes_the_whole_package() {
+        let note = AssetNote { upgrade_to: Some("1.4".into()), ..note("zlib") };
+        let stored = AssetNote::decode(&note.encode(300)).unwrap();
+
+        assert_eq!(stored, note);
+        assert!(stored.text().contains("upgrade to 1.4"), "{}", stored.text());
+        assert!(stored.details().fixes[0].change.ends_with("→ 1.4"));
     }
 
     #[test]

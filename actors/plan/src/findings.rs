@@ -18,26 +18,18 @@ pub(crate) fn by_package(findings: &[Finding]) -> ByPackage<'_> {
     groups
 }
 
-/// Returns the CVE ID if there is exactly one, or else the advisory ID.
-pub(crate) fn display_id(finding: &Finding) -> &str {
-    match finding.cves.as_slice() {
-        [only] => only,
-        _ => &finding.vulnerability,
-    }
-}
-
 /// Returns the findings of `left` that have no counterpart in `right`, highest priority first.
 pub(crate) fn difference<'a>(left: &[&'a Finding], right: &[&Finding]) -> Vec<&'a Finding> {
     let mut unpaired: HashMap<(&str, &str), Vec<&PackageId>> = HashMap::new();
     for finding in right {
-        let key = (finding.package_name.as_str(), display_id(finding));
+        let key = (finding.package_name.as_str(), finding.display_id().as_str());
         unpaired.entry(key).or_default().push(&finding.package);
     }
     let mut only = left.to_vec();
     // Pair a package with itself first, because an asset may have it in several versions.
     for needs_same_id in [true, false] {
         only.retain(|&finding| {
-            let key = (finding.package_name.as_str(), display_id(finding));
+            let key = (finding.package_name.as_str(), finding.display_id().as_str());
             let Some(ids) = unpaired.get_mut(&key) else { return true };
             let index = ids.iter().position(|id| !needs_same_id || **id == finding.package);
             index.map(|index| ids.swap_remove(index)).is_none()
@@ -55,7 +47,10 @@ pub(crate) fn priority(finding: &Finding) -> (bool, SeverityRank) {
 pub(crate) fn by_priority(a: &Finding, b: &Finding) -> Ordering {
     (Reverse(priority(a)).cmp(&Reverse(priority(b))))
         .then_with(|| b.risk.score.total_cmp(&a.risk.score))
-        .then_with(|| (display_id(a), &a.package_name).cmp(&(display_id(b), &b.package_name)))
+        .then_with(|| {
+            (a.display_id().as_str(), &a.package_name)
+                .cmp(&(b.display_id().as_str(), &b.package_name))
+        })
 }
 
 pub(crate) fn risk(findings: &[&Finding]) -> f64 {
@@ -92,7 +87,7 @@ pub(crate) fn grouped(mut findings: Vec<&Finding>) -> Vec<PackageVulnerabilities
             groups.push(PackageVulnerabilities { name, version, vulnerabilities: Vec::new() });
             groups.len() - 1
         });
-        groups[index].vulnerabilities.push(display_id(finding).to_owned());
+        groups[index].vulnerabilities.push(finding.display_id().clone());
     }
     groups
 }

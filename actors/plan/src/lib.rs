@@ -17,6 +17,7 @@ mod findings;
 mod units;
 mod versions;
 
+mod advice;
 mod base;
 mod search;
 
@@ -34,6 +35,7 @@ mod text;
 
 mod assemble;
 
+pub use advice::Advice;
 pub use assemble::plan;
 pub use base::is_newer_tag;
 pub use input::{Asset, BaseCandidate, Checks, CurrentBase, PolicyCheck, Prediction, Threshold};

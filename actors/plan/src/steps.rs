@@ -1,7 +1,7 @@
 //! Describes a change as a step of the plan.
 
 use crate::base::{Rebased, repository};
-use crate::findings::{self, display_id, priority};
+use crate::findings::{self, priority};
 use crate::gate::Assessment;
 use crate::input::Asset;
 use crate::instructions::{self, Upgrade};
@@ -172,7 +172,7 @@ fn package_upgrade(old: &Package, new: Option<&Package>) -> PackageUpgrade {
 
 fn plan_findings(findings: &[&Finding], assessment: &Assessment<'_>) -> Vec<PlanFinding> {
     let convert = |finding: &&Finding| PlanFinding {
-        vulnerability: display_id(finding).to_owned(),
+        vulnerability: finding.display_id().clone(),
         package: finding.package_name.clone(),
         severity: finding.severity.as_str().to_owned(),
         known_exploited: finding.kev.is_some(),
@@ -211,7 +211,7 @@ fn alternative_note(step: &FixStep) -> Option<String> {
 fn introduced_note(step: &FixStep, fixed: &[&Finding], introduced: &[&Finding]) -> Option<String> {
     let worst = priority(introduced.first()?);
     let mut seen = HashSet::new();
-    let ids = introduced.iter().map(|finding| display_id(finding));
+    let ids = introduced.iter().map(|finding| finding.display_id().as_str());
     let ids: Vec<&str> = ids.filter(|id| seen.insert(*id)).collect();
     let named = match ids.len() {
         ..=3 => format!(": {}", list(&ids)),

@@ -1,5 +1,6 @@
 //! Matches policy findings against allowlists.
 
+use crate::clock::Clock;
 use crate::document::Allowlist;
 use crate::evaluation::AllowlistMatch;
 use crate::ids::{older_ids, vulnerability_id};
@@ -39,21 +40,20 @@ struct GateItems<'a> {
 }
 
 impl<'a> ActiveAllowlists<'a> {
-    /// Collects the items of `lists` that are in effect at `now`. An item with an invalid expiry or
+    /// Collects the items of `lists` that are in effect. An item with an invalid expiry or
     /// pattern waives nothing.
     pub(crate) fn new(
         lists: &[&'a Allowlist],
         expressions: &'a Expressions,
-        now: Timestamp,
+        clock: &Clock,
     ) -> Self {
         let mut allowances = Self::default();
         for list in lists {
             for item in &list.items {
-                let in_force = item
-                    .expires_on
-                    .as_deref()
-                    .filter(|text| !text.trim().is_empty())
-                    .is_none_or(|text| text.parse::<Timestamp>().is_ok_and(|at| at > now));
+                let in_force =
+                    item.expires_on.as_deref().filter(|text| !text.trim().is_empty()).is_none_or(
+                        |text| text.parse::<Timestamp>().is_ok_and(|at| !clock.has_reached(at)),
+                    );
                 if !in_force {
                     continue;
                 }

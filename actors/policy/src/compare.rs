@@ -1,6 +1,7 @@
 //! Compares the verdicts of two policies on the same facts and identifies the rules that cause a
 //! difference.
 
+use crate::Outcome;
 use crate::document::{Allowlist, PolicyDocument, RuleSet};
 use crate::evaluate::{evaluate_source, evaluate_within};
 use crate::evaluation::{Action, Evaluation, FinalReason, PolicyFinding};
@@ -141,9 +142,9 @@ fn compare(
 }
 
 fn gap_change(before: &Evaluation, after: &Evaluation) -> Option<GapChange> {
-    let gaps = |evaluation: &Evaluation| match evaluation.final_action {
-        Action::Stop => Vec::new(),
-        Action::Warn | Action::Go => evaluation.not_checked(),
+    let gaps = |evaluation: &Evaluation| match evaluation.outcome() {
+        Outcome::Incomplete => evaluation.not_checked(),
+        Outcome::Go | Outcome::Warn | Outcome::Stop => Vec::new(),
     };
     let (was_incomplete, gaps) = (!gaps(before).is_empty(), gaps(after));
     let (before, after) = (before.final_action, after.final_action);

@@ -1,6 +1,7 @@
 //! Evaluates a policy against the facts about an image, source or SBOM.
 
 use crate::allowlist::ActiveAllowlists;
+use crate::clock::{Clock, Validity};
 use crate::document::{Allowlist, ArtifactType, PolicyDocument, RuleSet, SourceMappingRule};
 use crate::evaluation::{Action, Evaluation, EvaluationProblem, FinalReason};
 use crate::facts::ImageFacts;
@@ -44,7 +45,7 @@ pub fn evaluate_within(
         artifact: ArtifactType::Image,
     });
     let has_overrun = selection.is_some_and(|selection| selection.has_overrun);
-    let RuleResults { action: policy_action, findings, problems, policy_gaps } =
+    let RuleResults { action: policy_action, findings, problems, policy_gaps, validity } =
         evaluate_rules(budget, policy, rules, facts, now).stopped_if(has_overrun);
     let denied = selection.and_then(|found| document.denylisted_images.get(found.denied?));
     let allowed = selection.and_then(|found| document.allowlisted_images.get(found.allowed?));
@@ -72,6 +73,7 @@ pub fn evaluate_within(
         matched_denylisted_images_rule: denied.cloned(),
         evaluated_at: now,
         not_checked: Some(gaps),
+        validity,
     }
 }
 
@@ -97,7 +99,7 @@ pub fn evaluate_source(
         allowlists: &it.allowlist_ids,
         artifact,
     });
-    let RuleResults { action, findings, problems, policy_gaps } =
+    let RuleResults { action, findings, problems, policy_gaps, validity } =
         evaluate_rules(Budget::default(), policy, rules, facts, now).stopped_if(overrun.occurred());
     let evaluation = Evaluation {
         passed: action.passes(),
@@ -112,6 +114,7 @@ pub fn evaluate_source(
         matched_denylisted_images_rule: None,
         evaluated_at: now,
         not_checked: Some(not_checked(facts.problems().chain(&policy_gaps))),
+        validity,
     };
     (evaluation, mapping.cloned())
 }
@@ -130,6 +133,7 @@ struct RuleResults<'a> {
     findings: Findings<'a>,
     problems: Vec<EvaluationProblem>,
     policy_gaps: Vec<Problem>,
+    validity: Validity,
 }
 
 impl RuleResults<'_> {
@@ -157,10 +161,12 @@ fn evaluate_rules<'a>(
     let usable = policy.usable.as_ref();
     let lists = mapped.as_ref().map(|it| allowlists(policy.document(), it.allowlists));
     let lists = lists.unwrap_or_default();
-    let findings = Findings::new(budget, ActiveAllowlists::new(&lists, &policy.expressions, now));
+    let clock = Clock::new(now);
+    let allowlists = ActiveAllowlists::new(&lists, &policy.expressions, &clock);
+    let findings = Findings::new(budget, allowlists);
     let mut run = Run {
         facts,
-        now,
+        clock,
         findings,
         problems: policy.problems.clone(),
         failures: Vec::new(),
@@ -181,8 +187,8 @@ fn evaluate_rules<'a>(
     run.data_problems();
     run.budget_problem();
     run.cut_problems();
-    let Run { findings, problems, policy_gaps, .. } = run;
-    RuleResults { action, findings, problems, policy_gaps }
+    let Run { findings, problems, policy_gaps, clock, .. } = run;
+    RuleResults { action, findings, problems, policy_gaps, validity: clock.validity() }
 }
 
 fn allowlists<'a>(policy: &'a PolicyDocument, ids: &[String]) -> Vec<&'a Allowlist> {
@@ -192,7 +198,7 @@ fn allowlists<'a>(policy: &'a PolicyDocument, ids: &[String]) -> Vec<&'a Allowli
 
 struct Run<'a> {
     facts: &'a ImageFacts<'a>,
-    now: Timestamp,
+    clock: Clock,
     findings: Findings<'a>,
     problems: Vec<EvaluationProblem>,
     failures: Vec<Failure>,
@@ -249,14 +255,20 @@ impl Run<'_> {
         let ResolvedRule { index, gate, trigger, action, ref flaws } = *ready;
         let rule = &set.rules[index];
         let place = RuleLocation { set, rule, gate, trigger };
-        let blocks_from = rule.blocks_from().filter(|from| self.now < *from);
+        let blocks_from = rule.blocks_from().filter(|from| !self.clock.has_reached(*from));
         let action = if blocks_from.is_some() { Action::Warn } else { action };
         let first_index = self.findings.listed.len();
         let mut sink = Sink::new(place, action, &mut self.findings);
-        let (facts, now, names) = (self.facts, self.now, &self.names);
         let overrun = Overrun::default();
         let params = Params::new(rule, trigger, &policy.expressions, &overrun);
-        let outcome = (trigger.check)(&Rule { facts, now, params, id: &rule.id, names }, &mut sink);
+        let input = Rule {
+            facts: self.facts,
+            clock: &self.clock,
+            params,
+            id: &rule.id,
+            names: &self.names,
+        };
+        let outcome = (trigger.check)(&input, &mut sink);
         sink.finish();
         if let Some(from) = blocks_from
             && self.findings.listed[first_index..].iter().any(|finding| !finding.allowlisted)
@@ -311,7 +323,7 @@ impl Run<'_> {
         self.failed(place, message.clone());
         let is_accepted = self.findings.listed.last().is_some_and(|finding| finding.allowlisted);
         let blocks = Action::parse(&place.rule.action) == Some(Action::Stop)
-            && place.rule.blocks_from().is_none_or(|from| from <= self.now);
+            && place.rule.blocks_from().is_none_or(|from| self.clock.has_reached(from));
         if !is_accepted && blocks {
             let (id, gate, trigger) = (&place.rule.id, place.gate.name, place.trigger.name);
             let rule = format!("rule '{id}' ({gate}/{trigger})");

@@ -1,12 +1,15 @@
 //! The result of a policy evaluation.
 
+use crate::Validity;
 use crate::document::{ImageSelectionRule, MappingRule};
 use crate::evaluate::EVALUATION_ERROR;
 use kedge_artifact::enrichment::KEV_MISSING;
+use kedge_artifact::finding::Finding;
 use kedge_artifact::not_checked::{NotChecked, not_checked};
 use kedge_artifact::problem::Problem;
 use kedge_artifact::time::Timestamp;
 use serde::{Deserialize, Serialize};
+use std::collections::HashMap;
 
 /// Codes of the gaps that a feed sync may close.
 pub const FEED_GAPS: [&str; 5] =
@@ -51,6 +54,38 @@ impl Action {
     }
 }
 
+/// A verdict as gates and lists report it, ordered from best to worst.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Outcome {
+    Go,
+    Warn,
+    /// No rule stops the asset, but a gap may hide a reason to.
+    Incomplete,
+    Stop,
+}
+
+impl Outcome {
+    #[must_use]
+    pub const fn of(action: Action, has_gaps: bool) -> Self {
+        match (action, has_gaps) {
+            (Action::Stop, _) => Self::Stop,
+            (Action::Warn | Action::Go, true) => Self::Incomplete,
+            (Action::Warn, false) => Self::Warn,
+            (Action::Go, false) => Self::Go,
+        }
+    }
+
+    #[must_use]
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Go => "go",
+            Self::Warn => "warn",
+            Self::Incomplete => "incomplete",
+            Self::Stop => "stop",
+        }
+    }
+}
+
 /// The part of the policy that determined the final action.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -76,6 +111,24 @@ pub struct PolicyFinding {
     pub rule_id: String,
     pub allowlisted: bool,
     pub allowlist_match: Option<AllowlistMatch>,
+    /// Set by [`Evaluation::add_cves`]. It is not stored, so that a new alias changes no verdict.
+    #[serde(skip)]
+    pub cve: Option<String>,
+}
+
+/// Returns the message of a policy finding as people read it.
+#[must_use]
+pub fn with_cve(cve: Option<&str>, message: &str) -> String {
+    cve.map_or_else(|| message.to_owned(), |cve| format!("{cve}: {message}"))
+}
+
+impl PolicyFinding {
+    /// Returns the ID in a trigger ID such as `GHSA-…+lodash`, unless it is a CVE ID.
+    #[must_use]
+    pub fn advisory(&self) -> Option<&str> {
+        let (id, _) = self.trigger_id.split_once('+')?;
+        (self.gate == "vulnerabilities" && !id.starts_with("CVE-")).then_some(id)
+    }
 }
 
 /// The allowlist item that waives a finding.
@@ -144,9 +197,27 @@ pub struct Evaluation {
     /// `None` in verdicts stored by the first release. Use [`Evaluation::not_checked`] instead.
     #[serde(default)]
     pub not_checked: Option<Vec<NotChecked>>,
+    /// It is not part of the stored details, so that equal outcomes have equal bytes.
+    #[serde(skip)]
+    pub validity: Validity,
 }
 
 impl Evaluation {
+    /// Adds the CVE ID to each result that names a finding by another ID.
+    pub fn add_cves(&mut self, findings: &[Finding]) {
+        let by_advisory: HashMap<&str, &Finding> =
+            findings.iter().map(|it| (it.vulnerability.as_str(), it)).collect();
+
+        for result in &mut self.findings {
+            result.cve = result.advisory().and_then(|id| by_advisory.get(id)?.other_display_id());
+        }
+    }
+
+    #[must_use]
+    pub fn outcome(&self) -> Outcome {
+        Outcome::of(self.final_action, !self.not_checked().is_empty())
+    }
+
     /// Returns the gaps in the evaluation. A CI gate does not pass with a gap.
     #[must_use]
     pub fn not_checked(&self) -> Vec<NotChecked> {
@@ -160,18 +231,29 @@ impl Evaluation {
         }
     }
 
-    /// Turns a pass into a stop if a rule lacked feed data. Anchore's clients read only the verdict,
-    /// so they would deploy an unchecked image before the first feed sync has finished.
-    pub fn stop_if_feeds_are_missing(&mut self) {
+    /// Turns a pass into a stop if a rule lacked the data of a feed. Anchore's clients read only the
+    /// verdict, so they would deploy an unchecked image. `is_awaited` returns true for a gap that
+    /// the first download of a feed will close.
+    pub fn stop_if_feeds_are_missing(&mut self, is_awaited: impl Fn(&NotChecked) -> bool) {
         let has_incomplete_rule =
             self.findings.iter().any(|it| it.trigger_id == EVALUATION_ERROR && !it.allowlisted);
-        let lacks_feed = self.not_checked().iter().any(|gap| FEED_GAPS.contains(&&*gap.code));
-        if self.passed && has_incomplete_rule && lacks_feed {
-            (self.passed, self.final_action) = (false, Action::Stop);
-            let details = "the first feed sync has not finished, so vulnerability rules cannot be \
-                           evaluated; wait with 'kedgectl system wait --feeds' and check again";
-            self.problems.push(EvaluationProblem::error("FeedsNotSyncedError", details));
+        if !self.passed || !has_incomplete_rule {
+            return;
         }
+
+        let mut gaps = self.not_checked().into_iter();
+        let Some(gap) = gaps.find(|gap| FEED_GAPS.contains(&&*gap.code) && is_awaited(gap)) else {
+            return;
+        };
+
+        self.passed = false;
+        self.final_action = Action::Stop;
+        let details = format!(
+            "vulnerability rules cannot be evaluated until a feed has data ({}); check \
+             'kedgectl feed status', wait with 'kedgectl system wait --feeds' and check again",
+            gap.message
+        );
+        self.problems.push(EvaluationProblem::error("FeedsNotSyncedError", details));
     }
 }
 

@@ -23,6 +23,7 @@ pub mod evaluate;
 pub mod evaluation;
 pub mod explain;
 pub mod facts;
+pub mod fingerprint;
 pub mod gates;
 pub mod index;
 pub mod limits;
@@ -33,6 +34,7 @@ pub mod spec;
 pub mod validate;
 
 mod allowlist;
+mod clock;
 mod cvss3;
 mod ids;
 mod items;
@@ -45,10 +47,11 @@ mod sboms;
 mod sink;
 mod version1;
 
+pub use clock::Validity;
 pub use compare::Comparison;
 pub use document::PolicyDocument;
 pub use evaluate::{evaluate, evaluate_source, evaluate_within};
-pub use evaluation::{Action, Evaluation};
+pub use evaluation::{Action, Evaluation, Outcome};
 pub use facts::{Dockerfile, DockerfileMode, ImageFacts, ImageName, PolicyContext};
 pub use gates::ratings::EpssConditions;
 pub use items::Items;

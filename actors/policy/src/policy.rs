@@ -13,7 +13,6 @@ use crate::mapping::{choose, listed};
 use crate::params::Params;
 use crate::pattern::{Expressions, Overrun};
 use crate::validate::validate;
-use kedge_artifact::time::Timestamp;
 
 /// Gates whose rules read [`ImageFacts::files`] or the content of retrieved files.
 const FILE_GATES: &[&str] = &["files", "retrieved_files"];
@@ -215,12 +214,6 @@ impl Policy {
         lists.flat_map(|param| Items::Words.split(&param.value))
     }
 
-    /// Returns true if a verdict can change through the passage of time alone.
-    #[must_use]
-    pub fn reads_date(&self) -> bool {
-        self.has_deadlines() || !self.feed_age_limits().is_empty()
-    }
-
     /// Returns the ages, in days, beyond which rules consider feed data stale.
     #[must_use]
     pub fn feed_age_limits(&self) -> Vec<i64> {
@@ -229,8 +222,11 @@ impl Policy {
         limits
     }
 
-    pub fn add_epss_conditions(&self, conditions: &mut EpssConditions) {
+    #[must_use]
+    pub fn epss_conditions(&self) -> EpssConditions {
+        let mut conditions = EpssConditions::default();
         self.for_each_params(|params| conditions.add(params));
+        conditions
     }
 
     fn for_each_params(&self, mut visit: impl FnMut(&Params<'_>)) {
@@ -241,35 +237,6 @@ impl Policy {
                 visit(&Params::new(&set.rules[*index], trigger, &self.expressions, &overrun));
             }
         }
-    }
-
-    /// Returns true if a verdict can change with time even while the feeds are up to date.
-    #[must_use]
-    pub fn has_deadlines(&self) -> bool {
-        let is_age = |name: &str| {
-            let name = name.to_ascii_lowercase();
-            (name.starts_with("max_days") && name != FEED_AGE) || name == "overdue"
-        };
-        let counts_days = |rule: &PolicyRule| rule.params.iter().any(|param| is_age(&param.name));
-        let mut items = self.document.allowlists.iter().flat_map(|list| &list.items);
-        self.rules().any(|rule| counts_days(rule) || rule.blocks_from().is_some())
-            || items.any(|item| item.expires_on.is_some())
-    }
-
-    /// Returns true if an allowlist item or a rule's warning period expires after `from` and no
-    /// later than `to`, which invalidates earlier verdicts.
-    #[must_use]
-    pub fn has_expiry_between(&self, from: Timestamp, to: Timestamp) -> bool {
-        let items = self.document.allowlists.iter().flat_map(|list| &list.items);
-        let ends = items.filter_map(|item| item.expires_on.as_deref()?.parse::<Timestamp>().ok());
-        let mut ends = ends.chain(self.rules().filter_map(PolicyRule::blocks_from));
-        ends.any(|end| from < end && end <= to)
-    }
-
-    /// Returns the last time, up to `now`, at which a rule changed from warning to blocking.
-    #[must_use]
-    pub fn last_rule_change(&self, now: Timestamp) -> Option<Timestamp> {
-        self.rules().filter_map(PolicyRule::blocks_from).filter(|from| *from <= now).max()
     }
 
     fn rules(&self) -> impl Iterator<Item = &PolicyRule> {

@@ -66,6 +66,7 @@ impl RuleLocation<'_> {
             rule_id: self.rule.id.clone(),
             allowlisted,
             allowlist_match,
+            cve: None,
         }
     }
 }

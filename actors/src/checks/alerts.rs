@@ -6,16 +6,10 @@ use crate::runtime::fault::Fault;
 use crate::runtime::shared::{blocking, decompress, free};
 use kedge_artifact::digest::Digest;
 use kedge_artifact::finding::Finding;
-use kedge_artifact::time::Timestamp;
-use kedge_model::tokens::AccountName;
 use kedge_policy::evaluation::FinalReason;
 use kedge_policy::gates::vulnerabilities::trigger_id;
 use std::collections::BTreeSet;
 use std::sync::Arc;
-
-/// A policy document, the last time at which it was activated or one of its rules started to block,
-/// and the cluster version.
-pub(crate) type AppliedPolicy = (Digest, Option<Timestamp>, u32);
 
 /// A summary of why a verdict fails.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -70,16 +64,6 @@ impl Reasons {
 }
 
 impl Evaluator {
-    /// Returns true if evaluation of all the account's images was already requested for this policy.
-    pub(crate) fn is_applied(&self, account: &AccountName, policy: &AppliedPolicy) -> bool {
-        self.applied.lock().get(account) == Some(policy)
-    }
-
-    /// Records that evaluation of all the account's images was requested for this policy.
-    pub(crate) fn note_applied(&self, account: &AccountName, policy: AppliedPolicy) {
-        self.applied.lock().insert(account.clone(), policy);
-    }
-
     /// Returns the reasons for a failing verdict, given the digest of its details blob.
     pub async fn reasons(&self, details: Digest) -> Result<Arc<Reasons>, Fault> {
         if let Some(known) = self.reasons.get(&details) {

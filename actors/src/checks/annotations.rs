@@ -2,7 +2,7 @@
 //! of a tag.
 
 use crate::checks::evaluator::Evaluator;
-use crate::checks::policy_context;
+use crate::checks::{names, policy_context};
 use crate::runtime::fault::Fault;
 use crate::runtime::shared::Shared;
 use kedge_artifact::digest::Digest;
@@ -10,7 +10,9 @@ use kedge_artifact::finding::{Finding, Matches};
 use kedge_artifact::package::Package;
 use kedge_artifact::sbom::Sbom;
 use kedge_artifact::vex::Statement;
+use kedge_assess::Name;
 use kedge_model::annotation::{self, Annotation, AnnotationStatement, Change, LEVEL};
+use kedge_model::asset::StoredAsset;
 use kedge_model::command::{Command, entities};
 use kedge_model::image::Image;
 use kedge_model::tokens::AccountName;
@@ -22,10 +24,9 @@ use std::collections::BTreeSet;
 pub const DOCUMENT: &str = "annotation ";
 
 /// Returns the image's annotations that are currently in effect.
-pub(crate) fn of_image(shared: &Shared, image: &Image) -> Result<Vec<Annotation>, Fault> {
+pub(crate) fn of_image(shared: &Shared, image: &dyn StoredAsset) -> Result<Vec<Annotation>, Fault> {
     let now = shared.now();
-    let (account, digest) = (&image.account, &image.digest);
-    let mut all = shared.handle.read(|view| state::list(view, account, digest))?;
+    let mut all = shared.handle.read(|view| state::list(view, image.account(), &image.digest()))?;
     all.retain(|annotation| annotation.is_active_at(now));
     Ok(all)
 }
@@ -101,19 +102,31 @@ fn packages(matches: &Matches, vulnerability: &str) -> Names {
 
 impl Evaluator {
     /// Copies annotations to a new image from the images that its tags previously pointed to, if
-    /// the affected packages are unchanged.
+    /// the affected packages are unchanged. An annotation applies under every name, so it is not
+    /// copied to an image that is already in a repository that the older image never was in.
     pub(super) async fn carry_annotations(&self, image: &Image) -> Result<(), Fault> {
         if self.shared.handle.read(version::level)? < LEVEL {
             return Ok(());
         }
         let mut seen: BTreeSet<Digest> = BTreeSet::new();
         for tag in &image.tags {
-            let older =
-                self.shared.handle.read(|view| policy_context::previous(view, image, tag))?;
+            let older = self
+                .shared
+                .handle
+                .read(|view| policy_context::previous(view, image, &names::of_tag(tag)))?;
             let Some(older) = older else { continue };
             if !seen.insert(older.digest) {
                 continue;
             }
+
+            let earlier = self.shared.handle.read(|view| names::all(view, &older))?;
+            let was_in = |name: &Name| {
+                earlier.iter().any(|it| it.full_repository() == name.full_repository())
+            };
+            if !names::repositories(&self.shared, image)?.iter().all(was_in) {
+                continue;
+            }
+
             let (account, pair) = (&image.account, (&older.digest, &image.digest));
             let is_done = self.shared.handle.read(|view| state::is_carried(view, account, pair))?;
             let known = if is_done { Vec::new() } else { of_image(&self.shared, &older)? };
@@ -129,8 +142,9 @@ impl Evaluator {
         let is_whole = known.iter().any(|annotation| annotation.subject.package.is_none());
         let matches = match is_whole && from.result.is_some() {
             true => {
-                let older = self.matcher.of_image(from, self.results.sbom(from).await?).await?;
-                Some([older, self.matcher.of_image(to, sbom.clone()).await?])
+                let older =
+                    self.matcher.findings(from, None, self.results.sbom(from).await?).await?;
+                Some([older, self.matcher.findings(to, None, sbom.clone()).await?])
             }
             false => None,
         };

@@ -2,7 +2,8 @@
 //! cached when an image is evaluated, and are small enough to load thousands per second for a
 //! policy preview.
 
-use crate::checks::evaluator::{Evaluator, Facts};
+use crate::checks::evaluator::Evaluator;
+use crate::checks::facts::{Facts, Matched};
 use crate::checks::matcher::engine_version;
 use crate::images::results::attached::merged_key;
 use crate::images::results::{Dockerfile, Results};
@@ -140,10 +141,20 @@ impl CachedFacts {
 
 impl Evaluator {
     /// Caches an image's facts for previews.
-    pub(super) async fn cache_facts(&self, image: &Image, facts: &Arc<Facts>) -> Result<(), Fault> {
-        let (cache, image, facts) = (self.shared.cache.clone(), image.clone(), Arc::clone(facts));
+    pub(super) async fn cache_facts(
+        &self,
+        image: &Image,
+        facts: &Arc<Facts>,
+        matched: &Matched,
+    ) -> Result<(), Fault> {
+        let cache = self.shared.cache.clone();
+        let image = image.clone();
+        let facts = Arc::clone(facts);
+        let matched = matched.clone();
         let keep = move || {
-            facts.to_cached().store(&cache, &image);
+            if let Some(cached) = facts.to_cached(&matched) {
+                cached.store(&cache, &image);
+            }
             Ok(())
         };
         Ok(blocking(keep).await?)

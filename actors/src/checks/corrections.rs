@@ -4,11 +4,9 @@ use crate::checks::vex::Statements;
 use crate::runtime::fault::Fault;
 use crate::runtime::shared::Shared;
 use kedge_artifact::digest::Digest;
-use kedge_artifact::sbom::Sbom;
-use kedge_matcher::MatchOptions;
 use kedge_model::correction;
 use kedge_model::tokens::AccountName;
-use kedge_sbom::correct::{Correction, correct};
+use kedge_sbom::correct::Correction;
 use std::fmt::Write as _;
 use std::sync::Arc;
 
@@ -46,21 +44,4 @@ pub(crate) fn corrected(
     let mut beside = statements.with(mark, options);
     beside.corrections = corrections;
     Ok(Arc::new(beside))
-}
-
-impl Statements {
-    /// Calls `look` with the corrected SBOM and its match options.
-    pub(crate) fn with_corrected<R>(
-        &self,
-        sbom: &Sbom,
-        look: impl FnOnce(&Sbom, &MatchOptions) -> R,
-    ) -> R {
-        match correct(sbom, &self.corrections) {
-            None => look(sbom, &self.options),
-            Some(corrected) => {
-                let options = MatchOptions { cpes: corrected.cpes, ..self.options.clone() };
-                look(&corrected.sbom, &options)
-            }
-        }
-    }
 }

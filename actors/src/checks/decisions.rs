@@ -7,12 +7,13 @@ use crate::runtime::fault::Fault;
 use crate::runtime::shared::{Shared, blocking};
 use kedge_artifact::digest::Digest;
 use kedge_artifact::finding::{Finding, Matches, Suppressed};
+use kedge_artifact::sbom::Sbom;
 use kedge_artifact::time::Timestamp;
 use kedge_artifact::vex::{self, Remark};
+use kedge_assess::{Name, Waivers};
 use kedge_model::decision::{Action, Coverage, Decision, Scope, Status, Subject};
-use kedge_model::image::{Image, ImageTag};
 use kedge_model::tokens::AccountName;
-use kedge_state::{decision, tag};
+use kedge_state::decision;
 use parking_lot::Mutex;
 use std::cmp::Reverse;
 use std::collections::HashMap;
@@ -101,7 +102,7 @@ pub(crate) struct ActiveDecisions {
     pub(crate) all: Vec<Arc<ActiveDecision>>,
     revision: u64,
     /// The period in which no decision expires.
-    valid: Range<Timestamp>,
+    pub(crate) valid: Range<Timestamp>,
 }
 
 impl ActiveDecisions {
@@ -114,38 +115,35 @@ impl ActiveDecisions {
         self.closing().any(|it| subjects_of(&it.coverage, finding).next().is_some())
     }
 
-    /// Returns the decisions that can close findings of this image.
-    pub(crate) fn of_image(&self, shared: &Shared, image: &Image) -> Result<AssetDecisions, Fault> {
-        if self.closing().next().is_none() {
-            return Ok(AssetDecisions::default());
+    /// Returns the repositories that closing decisions are limited to.
+    pub(crate) fn repositories(&self) -> impl Iterator<Item = &String> {
+        let limited = self.closing().filter(|decision| match decision.row.scope {
+            Scope::Repository | Scope::Team => true,
+            Scope::Asset | Scope::Account => false,
+        });
+        limited.flat_map(|decision| decision.coverage.places.keys())
+    }
+
+    /// Returns the decisions that can close findings of an asset in the repositories of `names`.
+    pub(crate) fn of_asset(&self, asset: Digest, names: &[Name]) -> AssetDecisions {
+        let digest = asset.to_string();
+        let mut repositories: Vec<String> = names.iter().map(Name::full_repository).collect();
+        if repositories.is_empty() {
+            repositories.push(String::new());
         }
-        let older = shared.handle.read(|view| tag::older_tags(view, image))?;
-        let repositories: Vec<String> =
-            image.tags.iter().chain(&older).map(repository_of).collect();
-        let digest = [image.digest.to_string()];
+
         let applicable = self.closing().filter_map(|decision| {
             let scope = decision.row.scope;
-            let names = if scope == Scope::Asset { &digest[..] } else { &repositories };
-            let places = names.iter().filter_map(|name| decision.coverage.places.get(name));
-            let places: Vec<u32> = places.copied().collect();
-            (scope == Scope::Account || !places.is_empty()).then(|| (Arc::clone(decision), places))
+            let place = |repository| {
+                let name = if scope == Scope::Asset { &digest } else { repository };
+                decision.coverage.places.get::<String>(name).copied()
+            };
+
+            let places: Vec<Option<u32>> = repositories.iter().map(place).collect();
+            let applies = scope == Scope::Account || places.iter().any(Option::is_some);
+            applies.then(|| AssetDecision { decision: Arc::clone(decision), places })
         });
-        Ok(AssetDecisions(applicable.collect()))
-    }
-}
-
-/// Returns `REGISTRY/REPOSITORY`, or the name of an uploaded SBOM, which has no registry.
-#[must_use]
-pub fn repository_of(ImageTag { registry, repository, .. }: &ImageTag) -> String {
-    if registry.is_empty() { repository.clone() } else { format!("{registry}/{repository}") }
-}
-
-/// Returns the ID under which a finding is listed: its CVE if it has exactly one.
-#[must_use]
-pub fn listed_id(finding: &Finding) -> &String {
-    match finding.cves.as_slice() {
-        [cve] => cve,
-        _ => &finding.vulnerability,
+        AssetDecisions(applicable.collect())
     }
 }
 
@@ -154,16 +152,35 @@ fn subjects_of<'a>(
     coverage: &'a CoverageIndex,
     finding: &'a Finding,
 ) -> impl Iterator<Item = &'a Subject> {
-    let ids = [listed_id(finding), &finding.vulnerability];
+    let ids = [finding.display_id(), &finding.vulnerability];
     let named = ids.into_iter().filter_map(|id| coverage.subjects.get(id)).flatten();
     named.filter(|it| {
         it.is_in(finding.package_kind, &finding.package_name, &finding.package_version)
     })
 }
 
-/// Decisions, newest first, each with the places that name one asset.
+#[derive(Debug, Clone)]
+struct AssetDecision {
+    decision: Arc<ActiveDecision>,
+    /// For each of the asset's repositories, its place in the decision's coverage.
+    places: Vec<Option<u32>>,
+}
+
+impl AssetDecision {
+    /// Returns true if the decision covers the finding in the repository with this index.
+    fn covers(&self, finding: &Finding, repository: usize) -> bool {
+        let ActiveDecision { row, coverage } = &*self.decision;
+        subjects_of(coverage, finding).any(|subject| {
+            let set = coverage.sets.get(subject.set).map_or(&[][..], Vec::as_slice);
+            row.scope == Scope::Account
+                || self.places[repository].is_some_and(|place| set.binary_search(&place).is_ok())
+        })
+    }
+}
+
+/// The decisions about one asset, newest first.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct AssetDecisions(Vec<(Arc<ActiveDecision>, Vec<u32>)>);
+pub(crate) struct AssetDecisions(Vec<AssetDecision>);
 
 impl AssetDecisions {
     pub(crate) fn is_empty(&self) -> bool {
@@ -172,9 +189,15 @@ impl AssetDecisions {
 
     /// Returns a cache key that extends `mark` with these decisions.
     pub(crate) fn mark(&self, mark: &str) -> String {
-        let line = |(decision, places): &(Arc<ActiveDecision>, Vec<u32>)| {
+        let line = |AssetDecision { decision, places }: &AssetDecision| {
             let Decision { id, coverage, scope, .. } = &decision.row;
-            let places: Vec<String> = places.iter().map(u32::to_string).collect();
+            let text = |place: &Option<u32>| place.map(|it| it.to_string()).unwrap_or_default();
+            let mut places: Vec<String> = places.iter().map(text).collect();
+            if matches!(scope, Scope::Asset | Scope::Account) {
+                // The key must then be the same under every name.
+                places.truncate(1);
+            }
+
             let is_everywhere = *scope == Scope::Account;
             format!("\n{id} {coverage} {is_everywhere} {} {}", places.join(","), decision.reason())
         };
@@ -182,19 +205,23 @@ impl AssetDecisions {
         Digest::of(format!("{mark}{lines}").as_bytes()).hex()
     }
 
+    /// A finding is closed if every repository has a decision for it.
     fn closing(&self, finding: &Finding) -> Option<&ActiveDecision> {
-        let (decision, _) = self.0.iter().find(|(decision, places)| {
-            subjects_of(&decision.coverage, finding).any(|subject| {
-                let set = decision.coverage.sets.get(subject.set).map_or(&[][..], Vec::as_slice);
-                decision.row.scope == Scope::Account
-                    || places.iter().any(|place| set.binary_search(place).is_ok())
-            })
-        })?;
-        Some(decision)
-    }
+        let repositories = || 0..self.0.first().map_or(0, |first| first.places.len());
+        let is_covered = |repository| self.0.iter().any(|it| it.covers(finding, repository));
+        if !repositories().all(is_covered) {
+            return None;
+        }
 
+        let complete = self.0.iter().find(|it| repositories().all(|at| it.covers(finding, at)));
+        let partial = || self.0.iter().find(|it| repositories().any(|at| it.covers(finding, at)));
+        complete.or_else(partial).map(|it| &*it.decision)
+    }
+}
+
+impl Waivers for AssetDecisions {
     /// Moves the findings that a decision closes to the suppressed findings.
-    pub(crate) fn apply(&self, matches: &mut Matches) {
+    fn apply(&self, _: &Sbom, matches: &mut Matches) {
         let count = matches.suppressed.len();
         for finding in std::mem::take(&mut matches.findings) {
             match self.closing(&finding) {

@@ -1,46 +1,41 @@
-//! Evaluates images against policies.
+//! Evaluates stored assets against policies.
 
-use crate::checks::alerts::{AppliedPolicy, Reasons};
+use crate::checks::alerts::Reasons;
 use crate::checks::cached_facts::CachedFacts;
-use crate::checks::matcher::{Matcher, engine_with};
+use crate::checks::facts::{Facts, Matched};
+use crate::checks::inputs::{self, CoverageKeyCache};
+use crate::checks::matcher::Matcher;
 use crate::checks::memory::MemoryBudget;
 use crate::checks::preview::Previews;
-use crate::checks::source_history::EvaluatedSources;
+use crate::checks::stale_feeds::ScopeCache;
 use crate::checks::verdicts::{ConfirmedVerdicts, NewVerdict};
-use crate::images::contents::Contents;
-use crate::images::results::{Dockerfile, Results, result};
+use crate::images::results::{Results, result};
 use crate::limits::{
-    EVALUATE_DEADLINE, LARGE_VERDICT_BYTES, LARGE_VERDICTS_MIN, POLICIES_KEPT_BYTES_MAX,
-    POLICIES_KEPT_MAX, REASONS_KEPT_MAX, REASONS_KEPT_STOPS_MAX,
+    LARGE_VERDICT_BYTES, LARGE_VERDICTS_MIN, POLICIES_KEPT_BYTES_MAX, POLICIES_KEPT_MAX,
+    REASONS_KEPT_MAX, REASONS_KEPT_STOPS_MAX,
 };
-use crate::notifications::new_image;
 use crate::runtime::fault::Fault;
-use crate::runtime::pool::{JobError, Work};
 use crate::runtime::recent::RecentCache;
 use crate::runtime::shared::{Shared, blocking, compress_sized, free};
 use crate::signatures::Signatures;
 use futures::future::BoxFuture;
 use kedge_artifact::digest::Digest;
-use kedge_artifact::finding::Matches;
-use kedge_artifact::image::Platform;
-use kedge_artifact::sbom::Sbom;
 use kedge_artifact::time::Timestamp;
-use kedge_model::command::Command;
+use kedge_assess::Name;
+use kedge_model::asset::StoredAsset;
 use kedge_model::evaluation::{Action, Evaluation};
-use kedge_model::image::{AnalysisResult, Image, ImageTag};
-use kedge_model::job::{Job, JobKind, Task};
-use kedge_model::limits::IMAGE_TAGS_MAX;
+use kedge_model::image::Image;
+use kedge_model::limits::{IMAGE_TAGS_MAX, VERDICT_GAPS_MAX};
 use kedge_model::tokens::AccountName;
-use kedge_policy::facts::Previous;
-use kedge_policy::{DockerfileMode, ImageFacts, Policy, Selection};
-use kedge_state::{image, policy, version};
-use parking_lot::Mutex;
-use std::collections::{BTreeMap, HashSet};
+use kedge_model::verdict::{Inputs, VerdictStatus};
+use kedge_policy::fingerprint::fingerprint;
+use kedge_policy::{ImageName, Outcome, Policy, Selection};
+use kedge_state::{evaluation, policy, version};
+use std::collections::HashSet;
 use std::sync::Arc;
-use std::time::Duration;
 use tokio::sync::Semaphore;
 
-/// A verdict with its details.
+/// An image's verdict with its details.
 #[derive(Debug, Clone)]
 pub struct Verdict {
     /// The stored row.
@@ -52,95 +47,29 @@ pub struct Verdict {
     pub admitted_at: Option<Timestamp>,
 }
 
-/// An image's SBOM and its findings in the active generation.
-#[derive(Clone)]
-pub(crate) struct Matched {
-    pub(crate) sbom: Arc<Sbom>,
-    pub(crate) matches: Arc<Matches>,
-    /// The version of the other inputs to `matches`.
-    pub(crate) engine: String,
-}
-
-/// The evaluation inputs that do not depend on the tag. Gathered once for all tags of an image.
-pub(super) struct Facts {
-    analysis: AnalysisResult,
-    sbom: Arc<Sbom>,
-    contents: Contents,
-    /// False if `contents` has only the results of the optional analyzers.
-    has_files: bool,
-    dockerfile: Dockerfile,
-    pub(super) matches: Arc<Matches>,
-    engine: String,
-    digest: Digest,
-    platform: Platform,
-    /// Total size of all files, in bytes.
-    size: u64,
-    /// When the image was added.
-    since: Timestamp,
-}
-
-impl Facts {
-    pub(super) fn sbom(&self) -> &Sbom {
-        &self.sbom
-    }
-
-    /// Returns the subset of the facts that is cached for previews.
-    pub(super) fn to_cached(&self) -> CachedFacts {
-        let found = (&*self.sbom, &*self.matches);
-        CachedFacts::new(
-            self.engine.clone(),
-            found,
-            (&self.contents.extras, self.size),
-            &self.dockerfile,
-        )
-    }
-
-    /// Returns the policy engine's input for one of the image's tags.
-    pub(super) fn named<'a>(&'a self, seen: &'a ImageTag) -> ImageFacts<'a> {
-        let mode = match self.dockerfile.actual {
-            true => DockerfileMode::Actual,
-            false => DockerfileMode::Guessed,
-        };
-        ImageFacts {
-            registry: &seen.registry,
-            repository: &seen.repository,
-            tag: &seen.tag,
-            digest: &self.digest,
-            image_id: Some(&self.analysis.image_id),
-            sbom: &self.sbom,
-            files: self.has_files.then_some(&self.contents.files[..]),
-            extras: Some(&self.contents.extras),
-            altered: self.has_files.then_some(&self.contents.altered[..]),
-            matches: Some(&self.matches),
-            first_seen: None,
-            since: Some(self.since),
-            previous: Previous::Unknown,
-            context: kedge_policy::PolicyContext::default(),
-            dockerfile: Some(kedge_policy::Dockerfile {
-                text: &self.dockerfile.text,
-                mode,
-                runs: &self.dockerfile.runs,
-            }),
-            size: Some(self.size),
-            layer_count: Some(u64::from(self.analysis.layer_count)),
-            architecture: &self.platform.architecture,
-            os: &self.platform.os,
-        }
-    }
-}
-
 /// An account's policy, compiled for evaluation.
+#[derive(Clone)]
 pub(crate) struct CompiledPolicy {
     pub(crate) id: String,
     pub(crate) document: Digest,
+    pub(crate) last_updated: Timestamp,
     pub(crate) policy: Arc<Policy>,
 }
 
-/// Evaluates images. Cheap to share.
+/// The verdict of any asset, with the keys of its inputs.
+pub(super) struct Assessed {
+    pub(super) verdict: kedge_assess::Verdict,
+    pub(super) status: VerdictStatus,
+    pub(super) generation: String,
+    /// See [`Evaluation::engine`].
+    pub(super) engine: String,
+}
+
+/// Evaluates assets. Cheap to share.
 pub struct Evaluator {
-    pub(super) shared: Arc<Shared>,
+    pub(crate) shared: Arc<Shared>,
     pub(super) results: Arc<Results>,
-    pub(super) matcher: Arc<Matcher>,
+    pub(crate) matcher: Arc<Matcher>,
     pub(crate) signatures: Arc<Signatures>,
     /// Compiled policies, keyed by the digest of their immutable document.
     policies: RecentCache<Digest, Policy>,
@@ -149,34 +78,28 @@ pub struct Evaluator {
     pub(super) previews: Previews,
     /// Failure reasons, keyed by the digest of the verdict's details blob.
     pub(super) reasons: RecentCache<Digest, Reasons>,
-    /// For each account, the active policy for which evaluation of all images was requested.
-    pub(super) applied: Mutex<BTreeMap<AccountName, AppliedPolicy>>,
-    pub(super) evaluated_sources: EvaluatedSources,
     pub(super) confirmed: ConfirmedVerdicts,
+    pub(super) coverage_key: CoverageKeyCache,
+    pub(super) scopes: ScopeCache,
 }
 
 impl Evaluator {
     #[must_use]
     pub fn new(shared: Arc<Shared>, results: Arc<Results>, matcher: Arc<Matcher>) -> Self {
         let processors = std::thread::available_parallelism().map_or(1, usize::from);
-        let large = Arc::new(Semaphore::new(processors.max(LARGE_VERDICTS_MIN)));
-        let policies = RecentCache::new(POLICIES_KEPT_MAX, POLICIES_KEPT_BYTES_MAX);
-        let previews = Previews::default();
-        let reasons = RecentCache::new(REASONS_KEPT_MAX, REASONS_KEPT_STOPS_MAX);
-        let (applied, evaluated_sources) = Default::default();
         Self {
             signatures: Arc::new(Signatures::new(Arc::clone(&shared), Arc::clone(&matcher))),
             shared,
             results,
             matcher,
-            policies,
-            large,
+            policies: RecentCache::new(POLICIES_KEPT_MAX, POLICIES_KEPT_BYTES_MAX),
+            large: Arc::new(Semaphore::new(processors.max(LARGE_VERDICTS_MIN))),
             processors,
-            previews,
-            reasons,
-            applied,
-            evaluated_sources,
+            previews: Previews::default(),
+            reasons: RecentCache::new(REASONS_KEPT_MAX, REASONS_KEPT_STOPS_MAX),
             confirmed: ConfirmedVerdicts::default(),
+            scopes: ScopeCache::default(),
+            coverage_key: CoverageKeyCache::default(),
         }
     }
 
@@ -200,25 +123,19 @@ impl Evaluator {
         memory: &'a MemoryBudget,
     ) -> BoxFuture<'a, Result<Verdict, Fault>> {
         Box::pin(async move {
-            let applied = self.policy(&image.account, policy).await?;
-            let facts = Arc::new(self.gather(image).await?);
-            let (new, detail) = self.evaluate_tag(image, tag, &facts, &applied, memory).await?;
-            let evaluation = new.row.clone();
-            // A verdict from a replaced analysis would look current, because it is newer.
-            let latest =
-                self.shared.handle.read(|it| image::brief(it, &image.account, &image.digest))?;
-            if store && latest.is_none_or(|latest| latest.analyzed_at == image.analyzed_at) {
-                self.store_if_changed(new).await?;
-            }
-            Ok(Verdict { evaluation, detail, policy: applied.policy, admitted_at: None })
-        })
-    }
+            let policy = self.policy(&image.account, policy).await?;
+            let latest = self.latest(image, tag, &policy.id)?;
+            let facts = Arc::new(self.facts(image).await?);
+            let matched = self.matched(image, &Name::of_full_tag(tag)).await?;
 
-    pub(super) async fn record(&self, evaluation: Evaluation) -> Result<(), Fault> {
-        let action = evaluation.action;
-        self.shared.propose(Command::RecordEvaluation(Box::new(evaluation))).await?;
-        self.shared.metrics.evaluated(action.as_str());
-        Ok(())
+            let inputs = (&facts, matched, latest);
+            let (new, detail) = self.evaluate_tag(image, tag, inputs, &policy, memory).await?;
+            let evaluation = new.row.clone();
+            if store {
+                self.store_checked(new).await?;
+            }
+            Ok(Verdict { evaluation, detail, policy: policy.policy, admitted_at: None })
+        })
     }
 
     /// Returns an account's policy by ID, or its active policy.
@@ -235,8 +152,13 @@ impl Evaluator {
             Some(id) => Fault::permanent("policy_not_found", 404, format!("policy {id} not found")),
             None => Fault::permanent("policy_not_found", 404, "the account has no active policy"),
         })?;
-        let policy = self.compiled(row.document).await?;
-        Ok(CompiledPolicy { id: row.id, document: row.document, policy })
+
+        Ok(CompiledPolicy {
+            policy: self.compiled(row.document).await?,
+            id: row.id,
+            document: row.document,
+            last_updated: row.last_updated,
+        })
     }
 
     /// Returns the policy in a document. It is validated and compiled once, then cached.
@@ -244,6 +166,7 @@ impl Evaluator {
         if let Some(known) = self.policies.get(&blob) {
             return Ok(known);
         }
+
         let bytes = self.shared.get_blob(blob).await?;
         let text_bytes = bytes.len();
         let read = blocking(move || Ok(serde_json::from_slice(&bytes).map(Policy::new))).await?;
@@ -254,171 +177,219 @@ impl Evaluator {
                 format!("failed to parse policy document {blob}: {error}"),
             )
         })?);
+
         let weight = text_bytes + policy.expression_bytes_max(self.processors);
         free(self.policies.insert(blob, weight, &policy));
         Ok(policy)
     }
 
-    pub(super) async fn gather(&self, image: &Image) -> Result<Facts, Fault> {
-        self.gather_with(image, self.match_image(image).await?, None).await
-    }
-
-    pub(crate) async fn match_image(&self, image: &Image) -> Result<Matched, Fault> {
-        let (statements, content) =
-            (self.matcher.statements(image).await?, result(image)?.sbom_content);
-        let sbom = self.results.sbom_with(image, &statements.attached).await?;
-        let (engine, dataset) = (engine_with(&statements), self.matcher.dataset().await?);
-        let matches =
-            self.matcher.matches_in(dataset, content, Arc::clone(&sbom), statements).await?;
-        Ok(Matched { sbom, matches, engine })
-    }
-
-    /// Uses `cached` instead of the file list, which is the largest document of most images.
-    pub(super) async fn gather_with(
+    /// Read the latest verdict before the other inputs, so that a verdict from newer inputs is never
+    /// overwritten.
+    pub(super) fn latest(
         &self,
-        image: &Image,
-        Matched { sbom, matches, engine }: Matched,
-        cached: Option<CachedFacts>,
-    ) -> Result<Facts, Fault> {
-        let (analysis, has_files) = (result(image)?.clone(), cached.is_none());
-        let (contents, dockerfile, size) = match cached {
-            Some(CachedFacts { extras, size, dockerfile, is_actual, runs, .. }) => {
-                let dockerfile = Dockerfile { text: dockerfile, actual: is_actual, runs };
-                (Contents { extras, ..Contents::default() }, dockerfile, size)
-            }
-            None => {
-                let contents = self.results.contents(image).await?;
-                let size = match contents.files.is_empty() {
-                    // The file list is omitted when it would be too long.
-                    true => analysis.size_bytes,
-                    false => contents.files.iter().map(|file| file.size).sum(),
-                };
-                (contents, self.results.dockerfile(image).await?, size)
-            }
-        };
-        Ok(Facts {
-            analysis,
-            sbom,
-            dockerfile,
-            matches,
-            engine,
-            digest: image.digest,
-            platform: image.platform.clone(),
-            size,
-            since: image.created_at,
-            contents,
-            has_files,
+        Image { account, digest, .. }: &Image,
+        tag: &str,
+        policy: &str,
+    ) -> Result<Option<Evaluation>, Fault> {
+        Ok(self
+            .shared
+            .handle
+            .read(|view| evaluation::latest(view, account, digest, tag, policy))?)
+    }
+
+    /// Computes a verdict and its status. `stored_name` is the text of `name` in stored rows.
+    pub(super) async fn assess(
+        &self,
+        asset: &dyn StoredAsset,
+        (name, stored_name): (Name, String),
+        facts: &Arc<Facts>,
+        matched: Matched,
+        policy: &CompiledPolicy,
+    ) -> Result<Assessed, Fault> {
+        let now = self.shared.now();
+        let rows = self.context_rows(asset, &name, &[&policy.policy]).await?;
+        let mark = rows.mark();
+        let context = self.load_context(asset, rows).await?;
+
+        let Matched { sbom, matches, engine, dataset, content, depends_on_name } = matched;
+        let lookups = self.matcher.lookups(asset)?;
+        let matches = lookups.add_gap(matches);
+
+        let generation = matches.generation.clone();
+        let named_key = depends_on_name.then(|| inputs::named_findings_key(&generation, &engine));
+        let facts = Arc::clone(facts);
+        let rules = Arc::clone(&policy.policy);
+        let (verdict, findings) = blocking(move || {
+            let assessment = facts.assessment(&name, &sbom, &matches, Some(&context));
+            let shared_key = || fingerprint(&matches.findings, &rules.epss_conditions());
+            Ok((assessment.verdict(&rules, now), named_key.unwrap_or_else(shared_key)))
         })
+        .await?;
+
+        let keys = Inputs {
+            rules: self.rules_key(policy, dataset.as_deref(), lookups.is_required, now),
+            analysis: inputs::analysis_key(asset, content, lookups.has_succeeded),
+            findings,
+            context: inputs::context_key(&policy.policy, &mark),
+        };
+        let engine = engine + &mark;
+        let evaluation = &verdict.evaluation;
+        let gaps = evaluation.not_checked().into_iter().take(VERDICT_GAPS_MAX);
+        let status = VerdictStatus {
+            name: stored_name,
+            action: action(evaluation.final_action),
+            gaps: gaps.map(|gap| gap.code).collect(),
+            details: None,
+            inputs: keys,
+            exact_key: inputs::exact_key(policy, (keys.rules, keys.analysis), &generation, &engine),
+            valid_from: evaluation.validity.from,
+            valid_until: evaluation.validity.until,
+            evaluated_at: now,
+        };
+        Ok(Assessed { verdict, status, generation, engine })
     }
 
     fn evaluate_tag<'a>(
         &'a self,
         image: &'a Image,
         tag: &'a str,
-        facts: &'a Arc<Facts>,
-        applied: &'a CompiledPolicy,
+        (facts, matched, latest): (&'a Arc<Facts>, Matched, Option<Evaluation>),
+        policy: &'a CompiledPolicy,
         memory: &'a MemoryBudget,
     ) -> BoxFuture<'a, Result<(NewVerdict, kedge_policy::Evaluation), Fault>> {
         Box::pin(async move {
-            let now = self.shared.now();
-            let is_new = memory.reserve().await;
-            let (seen, gathered) = (parts(image, tag), Arc::clone(facts));
-            let policy = Arc::clone(&applied.policy);
-            let context = self.context_rows(image, &seen, &[&*policy]).await?;
-            let mark = context.mark();
-            let context = self.load_context(image, context).await?;
+            let is_new_share = memory.reserve().await;
+            let name = (Name::of_full_tag(tag), tag.to_owned());
+            let Assessed { verdict, mut status, generation, engine } =
+                self.assess(image, name, facts, matched, policy).await?;
+
             let omits_time =
                 self.shared.handle.read(version::level)? >= kedge_model::refresh::LEVEL;
-            let (detail, packed) = blocking(move || {
-                let facts = context.with(gathered.named(&seen));
-                let mut detail = kedge_policy::evaluate(&policy, &facts, now);
-                detail.evaluated_at = if omits_time { Timestamp(0) } else { now };
-                let packed = serde_json::to_vec(&detail).map(|bytes| compress_sized(&bytes));
-                detail.evaluated_at = now;
-                Ok((detail, packed))
-            })
-            .await?;
+            let (detail, packed) =
+                blocking(move || Ok(pack(verdict.evaluation, omits_time))).await?;
             let packed =
                 packed.map_err(|error| Fault::permanent("internal", 500, error.to_string()))?;
-            if is_new && packed.len() < LARGE_VERDICT_BYTES {
+            if is_new_share && packed.len() < LARGE_VERDICT_BYTES {
                 memory.release().await;
             }
+
+            let details = Digest::of(&packed);
+            status.details = Some(details);
             let row = Evaluation {
                 account: image.account.clone(),
                 digest: image.digest,
                 tag: tag.to_owned(),
-                policy: applied.id.clone(),
-                document: applied.document,
-                sbom: facts.analysis.sbom_content,
-                generation: facts.matches.generation.clone(),
-                engine: format!("{}{mark}", facts.engine),
-                action: action(detail.final_action),
-                at: now,
-                details: Digest::of(&packed),
+                policy: policy.id.clone(),
+                document: policy.document,
+                sbom: result(image)?.sbom_content,
+                generation,
+                engine,
+                action: status.action,
+                at: status.evaluated_at,
+                details,
             };
-            Ok((NewVerdict { row, packed }, detail))
+            Ok((NewVerdict { row, packed, status, latest, analyzed_at: image.analyzed_at }, detail))
         })
     }
 
-    /// Evaluates a newly analyzed image against the active policy, for each tag.
-    async fn evaluate_all_tags(&self, image: &Image) -> Result<Vec<Evaluation>, Fault> {
-        if image.tags.is_empty() {
-            return Ok(Vec::new());
-        }
-        let applied = self.policy(&image.account, None).await?;
-        self.carry_annotations(image).await?;
-        let facts = Arc::new(self.gather(image).await?);
-        self.cache_facts(image, &facts).await?;
-        let verdicts = self.evaluate_tags(image, &facts, &applied).await?;
-        let (rows, details) = verdicts.into_iter().map(|it| (it.row, it.packed)).unzip();
-        self.store_details(details).await?;
-        Ok(rows)
-    }
-
+    /// Evaluates an image under several tags, and caches its facts. Stores no verdict.
     pub(super) async fn evaluate_tags(
         &self,
         image: &Image,
-        facts: &Arc<Facts>,
-        applied: &CompiledPolicy,
+        tags: &[String],
+        facts: Facts,
+        policy: &CompiledPolicy,
     ) -> Result<Vec<NewVerdict>, Fault> {
-        let tags = if image.tags.len() <= IMAGE_TAGS_MAX {
-            image.tags.clone()
-        } else {
-            let (tags, policy) = (image.tags.clone(), Arc::clone(&applied.policy));
-            let facts = Arc::clone(facts);
-            let select = move |seen: &ImageTag| policy.select(&facts.named(seen));
-            blocking(move || Ok(representative(&tags, select))).await?
-        };
-        let mut evaluations = Vec::new();
-        for seen in tags {
-            let (memory, tag) = (self.memory_budget(), seen.full_tag());
-            let (verdict, detail) = self.evaluate_tag(image, &tag, facts, applied, &memory).await?;
+        let facts = Arc::new(facts);
+        let mut verdicts = Vec::new();
+        for tag in tags {
+            let latest = self.latest(image, tag, &policy.id)?;
+            let matched = self.matched(image, &Name::of_full_tag(tag)).await?;
+            if verdicts.is_empty() {
+                self.cache_facts(image, &facts, &matched).await?;
+            }
+
+            let memory = self.memory_budget();
+            let (mut verdict, detail) =
+                self.evaluate_tag(image, tag, (&facts, matched, latest), policy, &memory).await?;
+
+            // A batch of large verdicts would take too much memory.
             if verdict.packed.len() >= LARGE_VERDICT_BYTES {
                 free(detail);
+                self.shared.put_blob(std::mem::take(&mut verdict.packed)).await?;
             }
-            evaluations.push(verdict);
+            verdicts.push(verdict);
         }
-        Ok(evaluations)
+        Ok(verdicts)
     }
 
-    /// Returns the command that finishes an evaluation job with its verdicts.
-    async fn finish(&self, job: &Job, evaluations: Vec<Evaluation>) -> Result<Command, Fault> {
-        let (job, epoch) = (job.id, job.epoch);
-        let actions: Vec<Action> = evaluations.iter().map(|row| row.action).collect();
-        let finish = Command::FinishEvaluation { job, epoch, evaluations };
-        if self.shared.handle.read(version::level)? >= finish.level() {
-            actions.iter().for_each(|action| self.shared.metrics.evaluated(action.as_str()));
-            return Ok(finish);
+    /// Like [`Self::evaluate_tags`], but loads the file list only if a rule reads it.
+    pub(crate) async fn reevaluate(
+        &self,
+        image: &Image,
+        tags: &[String],
+        policy: &CompiledPolicy,
+    ) -> Result<Vec<NewVerdict>, Fault> {
+        let mut cached = None;
+        if !policy.policy.reads_files() {
+            let cache = self.shared.cache.clone();
+            let image = image.clone();
+            cached = blocking(move || Ok(CachedFacts::read(&cache, &image, false))).await?;
         }
-        // The cluster version is too old for that command. The cluster is then a single node, so no
-        // other node writes verdicts.
-        if let Command::FinishEvaluation { evaluations, .. } = finish {
-            for evaluation in evaluations {
-                self.record(evaluation).await?;
-            }
-        }
-        Ok(Command::FinishJob { job, epoch })
+
+        let facts = match cached {
+            Some(cached) => Facts::of_cached(image, result(image)?, cached, None).0,
+            None => self.facts(image).await?,
+        };
+        self.evaluate_tags(image, tags, facts, policy).await
     }
+
+    /// Limits the tags to evaluate to `IMAGE_TAGS_MAX`. Other tags are evaluated on request.
+    pub(crate) async fn representative(
+        &self,
+        image: &Image,
+        tags: Vec<String>,
+        policy: &CompiledPolicy,
+    ) -> Result<Vec<String>, Fault> {
+        if tags.len() <= IMAGE_TAGS_MAX {
+            return Ok(tags);
+        }
+
+        let policy = Arc::clone(&policy.policy);
+        let Image { digest, image_id, .. } = *image;
+        let select = move |Name { registry, repository, tag }: &Name| {
+            let image_id = image_id.as_ref();
+            policy.select_name(&ImageName { registry, repository, tag, digest: &digest, image_id })
+        };
+        Ok(blocking(move || Ok(representative(tags, select))).await?)
+    }
+
+    /// Like [`Self::representative`], given a policy's ID.
+    pub async fn tags_to_check(
+        &self,
+        image: &Image,
+        tags: Vec<String>,
+        policy: &str,
+    ) -> Result<Vec<String>, Fault> {
+        if tags.len() <= IMAGE_TAGS_MAX {
+            return Ok(tags);
+        }
+        self.representative(image, tags, &self.policy(&image.account, Some(policy)).await?).await
+    }
+}
+
+/// Returns the evaluation and its compressed JSON.
+fn pack(
+    mut detail: kedge_policy::Evaluation,
+    omits_time: bool,
+) -> (kedge_policy::Evaluation, serde_json::Result<Vec<u8>>) {
+    let evaluated_at = detail.evaluated_at;
+    if omits_time {
+        detail.evaluated_at = Timestamp(0);
+    }
+
+    let packed = serde_json::to_vec(&detail).map(|bytes| compress_sized(&bytes));
+    (kedge_policy::Evaluation { evaluated_at, ..detail }, packed)
 }
 
 #[must_use]
@@ -430,98 +401,40 @@ pub const fn action(action: kedge_policy::Action) -> Action {
     }
 }
 
-/// Splits a full tag, using the image's matching tag if there is one and parsing the text
-/// otherwise.
-pub(super) fn parts(image: &Image, tag: &str) -> ImageTag {
-    if let Some(seen) = image.tags.iter().find(|seen| seen.full_tag() == tag) {
-        return seen.clone();
-    }
-    let (registry, rest) = tag.split_once('/').unwrap_or(("", tag));
-    let (repository, tag) = rest.rsplit_once(':').unwrap_or((rest, ""));
-    ImageTag {
-        registry: registry.to_owned(),
-        repository: repository.to_owned(),
-        tag: tag.to_owned(),
-        detected_at: Timestamp(0),
-    }
+/// Returns the outcome of a stored verdict.
+#[must_use]
+pub const fn outcome(action: Action, has_gaps: bool) -> Outcome {
+    let action = match action {
+        Action::Go => kedge_policy::Action::Go,
+        Action::Warn => kedge_policy::Action::Warn,
+        Action::Stop => kedge_policy::Action::Stop,
+    };
+    Outcome::of(action, has_gaps)
 }
 
-/// Selects the tags to evaluate in the background for an image with more than `IMAGE_TAGS_MAX`
-/// tags. It first takes one tag for each distinct policy selection, so that no mapping is missed,
-/// and then the newest tags. Other tags are evaluated on request.
-fn representative(tags: &[ImageTag], select: impl Fn(&ImageTag) -> Selection) -> Vec<ImageTag> {
+/// Takes one tag for each distinct policy selection, so that no mapping is missed. Next come one tag
+/// for each repository with that selection, because waivers may differ, and then the first tags.
+fn representative(tags: Vec<String>, select: impl Fn(&Name) -> Selection) -> Vec<String> {
     let mut selections = HashSet::new();
-    let (firsts, others): (Vec<&ImageTag>, Vec<&ImageTag>) =
-        tags.iter().partition(|seen| selections.insert(select(seen)));
-    firsts.into_iter().chain(others).take(IMAGE_TAGS_MAX).cloned().collect()
-}
+    let mut repositories = HashSet::new();
+    let mut rank = |tag: &String| {
+        let name = Name::of_full_tag(tag);
+        let selection = select(&name);
+        (!selections.insert(selection), !repositories.insert((selection, name.full_repository())))
+    };
 
-/// The job that evaluates a newly analyzed image against the active policy, for each tag.
-pub struct EvaluateImage(pub Arc<Evaluator>);
-
-impl Work for EvaluateImage {
-    const KIND: JobKind = JobKind::Evaluate;
-    const DEADLINE: Duration = EVALUATE_DEADLINE;
-
-    async fn run(&self, job: Job) -> Result<Command, JobError> {
-        let Task::Evaluate { digest } = &job.task else {
-            return Err(Fault::permanent("internal", 500, "the job is not an evaluation").into());
-        };
-        let read = |view: &dyn kedge_storage::kv::View| image::get(view, &job.account, digest);
-        let image = self.0.shared.handle.read(read).map_err(Fault::from)?;
-        let evaluations = match image {
-            Some(image) => {
-                if image.last_updated >= job.created_at {
-                    self.0.signatures.prepare_evaluation(&image).await;
-                }
-                let evaluations = self.0.evaluate_all_tags(&image).await?;
-                // Finishing an analysis queues this job in the same log entry. Later jobs are not
-                // for a new image.
-                if image.analyzed_at == Some(job.created_at) {
-                    new_image::notify_exploited(
-                        &self.0.shared,
-                        &self.0.results,
-                        &self.0.matcher,
-                        &image,
-                    )
-                    .await?;
-                }
-                evaluations
-            }
-            // The image was deleted in the meantime.
-            None => Vec::new(),
-        };
-        Ok(self.0.finish(&job, evaluations).await?)
-    }
+    let mut ranked: Vec<_> = tags.into_iter().map(|tag| (rank(&tag), tag)).collect();
+    ranked.sort_by_key(|(rank, _)| *rank);
+    ranked.into_iter().take(IMAGE_TAGS_MAX).map(|(_, tag)| tag).collect()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use kedge_artifact::sbom::{Generator, SBOM_SCHEMA, Target, TargetKind};
     use serde_json::json;
 
-    fn seen(repository: &str, tag: String) -> ImageTag {
-        let (registry, repository) = ("q.io".to_owned(), repository.to_owned());
-        ImageTag { registry, repository, tag, detected_at: Timestamp(0) }
-    }
-
-    fn sbom() -> Sbom {
-        let kind = TargetKind::Image;
-        Sbom {
-            schema: SBOM_SCHEMA,
-            generator: Generator { name: "kedge".into(), version: "1".into() },
-            target: Target { kind, manifest: None, config: None, platform: None, layers: vec![] },
-            distro: None,
-            packages: Vec::new(),
-            problems: Vec::new(),
-            relationships: Vec::new(),
-        }
-    }
-
-    /// The oldest tag is the only one in production, and the second oldest is the only denied one.
     #[test]
-    fn no_mapping_is_left_out_of_an_image_with_many_tags() {
+    fn no_mapping_or_repository_is_left_out_of_an_image_with_many_tags() {
         let mapping = |id: &str, repository: &str| {
             json!({"id": id, "name": id, "registry": "*", "repository": repository,
                 "image": {"type": "tag", "value": "*"}, "rule_set_ids": [], "allowlist_ids": []})
@@ -532,39 +445,17 @@ mod tests {
             "mappings": [mapping("m1", "prod/*"), mapping("m2", "*")],
             "denylisted_images": [denied]});
         let policy = Policy::new(serde_json::from_value(policy).unwrap());
-        let mut tags: Vec<ImageTag> =
-            (0..1_000).rev().map(|number| seen("dev/app", number.to_string())).collect();
-        tags.extend([seen("dev/app", "bad".into()), seen("prod/app", "1".into())]);
-        let (digest, sbom) = (Digest::of(b"image"), sbom());
-        let select = |seen: &ImageTag| {
-            policy.select(&ImageFacts {
-                registry: &seen.registry,
-                repository: &seen.repository,
-                tag: &seen.tag,
-                digest: &digest,
-                image_id: None,
-                sbom: &sbom,
-                files: None,
-                extras: None,
-                altered: None,
-                matches: None,
-                first_seen: None,
-                since: None,
-                previous: Previous::Unknown,
-                context: kedge_policy::PolicyContext::default(),
-                dockerfile: None,
-                size: None,
-                layer_count: None,
-                architecture: "",
-                os: "",
-            })
-        };
-        let chosen = representative(&tags, select);
-        let names: Vec<String> = chosen.iter().map(ImageTag::full_tag).collect();
-        assert_eq!(names.len(), IMAGE_TAGS_MAX);
-        assert_eq!(
-            names[..4],
-            ["q.io/dev/app:999", "q.io/dev/app:bad", "q.io/prod/app:1", "q.io/dev/app:998"]
-        );
+
+        let mut tags: Vec<String> =
+            (0..1_000).rev().map(|number| format!("q.io/dev/app:{number}")).collect();
+        tags.extend(["q.io/qa/app:1", "q.io/dev/app:bad", "q.io/prod/app:1"].map(String::from));
+        let digest = &Digest::of(b"image");
+        let chosen = representative(tags, |Name { registry, repository, tag }| {
+            policy.select_name(&ImageName { registry, repository, tag, digest, image_id: None })
+        });
+
+        assert_eq!(chosen.len(), IMAGE_TAGS_MAX);
+        let expected = ["dev/app:999", "dev/app:bad", "prod/app:1", "qa/app:1", "dev/app:998"];
+        assert_eq!(chosen[..5], expected.map(|tag| format!("q.io/{tag}")));
     }
 }

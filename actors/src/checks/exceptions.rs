@@ -1,19 +1,18 @@
 //! Converts exceptions to statements, which the matcher applies along with those from VEX
 //! documents.
 
-use crate::checks::annotations;
 use crate::checks::vex::Statements;
+use crate::checks::{annotations, names};
 use crate::runtime::fault::Fault;
 use crate::runtime::shared::Shared;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::finding::Finding;
 use kedge_artifact::vex::{Statement, StatementSource, Status};
+use kedge_assess::Name;
 use kedge_matcher::MatchOptions;
+use kedge_model::asset::StoredAsset;
 use kedge_model::exception::{Exception, Scope};
-use kedge_model::image::Image;
-use kedge_model::limits::IMAGE_TAGS_MAX;
 use kedge_model::tokens::AccountName;
-use kedge_state::tag;
 use std::fmt::Write as _;
 use std::sync::Arc;
 
@@ -30,49 +29,47 @@ pub(crate) fn may_cover(exceptions: &[Exception], finding: &Finding) -> bool {
     exceptions.iter().any(|exception| finding.is_about(&exception.subject.vulnerability))
 }
 
-/// Returns true if the image is in the scope.
-pub(crate) fn is_within(shared: &Shared, scope: &Scope, image: &Image) -> Result<bool, Fault> {
+/// Returns true if the scope includes the asset under this name.
+fn includes(scope: &Scope, asset: &Digest, name: &Name) -> bool {
     match scope {
-        Scope::Account => Ok(true),
-        Scope::Image(digest) => Ok(*digest == image.digest),
+        Scope::Account => true,
+        Scope::Image(digest) => digest == asset,
         Scope::Repository(full_name) => {
-            let is_there = |seen: &kedge_model::image::ImageTag| {
-                full_name
-                    .strip_prefix(&seen.registry)
-                    .and_then(|rest| rest.strip_prefix('/'))
-                    .is_some_and(|repository| repository == seen.repository)
-            };
-            if image.tags.iter().any(is_there) {
-                return Ok(true);
-            }
-            // An image from a list has only the tags in its own row. It can have older tags only if
-            // that row is full.
-            if image.tags.len() != IMAGE_TAGS_MAX {
-                return Ok(false);
-            }
-            let older = shared.handle.read(|view| tag::older_tags(view, image))?;
-            Ok(older.iter().any(is_there))
+            let rest = full_name.strip_prefix(&name.registry);
+            rest.and_then(|rest| rest.strip_prefix('/')) == Some(&name.repository)
         }
     }
 }
 
-/// Adds an image's annotations, and the exceptions that cover it, to its statements.
+/// Returns true if the scope includes the asset under any name that it has had.
+pub(crate) fn is_within(
+    shared: &Shared,
+    scope: &Scope,
+    asset: &dyn StoredAsset,
+) -> Result<bool, Fault> {
+    let digest = asset.digest();
+    let names = shared.handle.read(|view| names::all(view, asset))?;
+    Ok(names.iter().chain([&Name::default()]).any(|name| includes(scope, &digest, name)))
+}
+
+/// Adds an image's annotations, and the exceptions that cover the asset under `name`, to its
+/// statements.
 pub(crate) fn add_to_statements(
     shared: &Shared,
     base: Arc<Statements>,
-    image: &Image,
+    asset: &dyn StoredAsset,
+    name: &Name,
 ) -> Result<Arc<Statements>, Fault> {
-    let mut own = Vec::new();
-    for exception in of_account(shared, &image.account)? {
-        if is_within(shared, &exception.subject.scope, image)? {
-            own.push(exception);
-        }
-    }
-    let noted = annotations::of_image(shared, image)?;
+    let digest = asset.digest();
+    let mut own = of_account(shared, asset.account())?;
+    own.retain(|exception| includes(&exception.subject.scope, &digest, name));
+
+    let noted = annotations::of_image(shared, asset)?;
     if own.is_empty() && noted.is_empty() {
         return Ok(base);
     }
-    let digest = image.digest.to_string();
+
+    let digest = digest.to_string();
     // The text of an exception need not be hashed, because replacing an exception creates a new
     // exception.
     let mut named = format!("{}\n{digest}", base.mark);

@@ -2,11 +2,12 @@
 
 use crate::checks::annotations::{self, DOCUMENT};
 use crate::checks::evaluator::Evaluator;
+use crate::checks::names;
 use crate::runtime::fault::Fault;
 use kedge_artifact::finding::Finding;
 use kedge_artifact::vex::image_products;
 use kedge_model::annotation::Annotation;
-use kedge_model::image::Image;
+use kedge_model::asset::StoredAsset;
 
 pub use kedge_feeds::vex::{Export, ExportStatement, openvex_of_all};
 
@@ -49,10 +50,10 @@ fn remarked(finding: &Finding) -> Option<ExportStatement> {
 
 impl Evaluator {
     /// Returns all current statements about an image's vulnerabilities.
-    pub async fn vex_of(&self, image: &Image) -> Result<Export, Fault> {
-        let sbom = self.results.sbom(image).await?;
-        let matches = self.matcher.of_image(image, sbom).await?;
-        let own = annotations::of_image(&self.shared, image)?.into_iter().map(annotated);
+    pub async fn vex_of(&self, asset: &dyn StoredAsset) -> Result<Export, Fault> {
+        let sbom = self.results.sbom(asset).await?;
+        let matches = self.matcher.findings(asset, None, sbom).await?;
+        let own = annotations::of_image(&self.shared, asset)?.into_iter().map(annotated);
         let suppressed = matches.suppressed.iter().map(|it| &it.finding);
         let others = matches.findings.iter().chain(suppressed).filter_map(remarked);
         let mut statements: Vec<ExportStatement> = own.chain(others).collect();
@@ -60,8 +61,9 @@ impl Evaluator {
             .sort_by(|a, b| (&a.vulnerability, &a.packages).cmp(&(&b.vulnerability, &b.packages)));
         statements.dedup();
         let mut products: Vec<String> = Vec::new();
-        for seen in &image.tags {
-            let names = image_products(&seen.registry, &seen.repository, None, Some(&image.digest));
+        let digest = asset.digest();
+        for seen in self.shared.handle.read(|view| names::all(view, asset))? {
+            let names = image_products(&seen.registry, &seen.repository, None, Some(&digest));
             let Some(name) = names.into_iter().next() else { continue };
             if !products.contains(&name) {
                 products.push(name);
@@ -69,8 +71,8 @@ impl Evaluator {
         }
         products.truncate(PRODUCTS_MAX);
         if products.is_empty() {
-            products.push(format!("pkg:oci/image@{}", image.digest));
+            products.push(format!("pkg:oci/image@{digest}"));
         }
-        Ok(Export { products, author: image.account.0.clone(), statements })
+        Ok(Export { products, author: asset.account().0.clone(), statements })
     }
 }

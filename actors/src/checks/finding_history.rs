@@ -1,14 +1,15 @@
 //! First-seen times and remediation targets for policy rules. The results must equal those of the
 //! findings list (`estate::finding_list`).
 
-use crate::checks::decisions::{listed_id, repository_of};
+use crate::checks::names;
 use crate::limits::NEW_REPOSITORY_MS;
 use kedge_artifact::advisory::SeverityRank;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::finding::Finding;
 use kedge_artifact::time::Timestamp;
+use kedge_assess::Name;
+use kedge_model::asset::StoredAsset;
 use kedge_model::first_seen::{FindingKey, Seconds};
-use kedge_model::image::Image;
 use kedge_model::triage::Targets;
 use kedge_policy::facts::FindingHistory;
 use kedge_state::row::StateError;
@@ -27,15 +28,18 @@ pub(super) struct RepositoryHistory {
 }
 
 impl RepositoryHistory {
-    /// `asset` is an image, or a source or SBOM converted to one.
-    pub(super) fn read(view: &dyn View, asset: &Image, now: Timestamp) -> Result<Self, StateError> {
-        // The caller's row may have only the newest tags.
-        let stored = image::get(view, &asset.account, &asset.digest)?;
-        let tags = &stored.as_ref().unwrap_or(asset).tags;
-        let repositories: BTreeSet<String> = tags.iter().map(repository_of).collect();
+    pub(super) fn read(
+        view: &dyn View,
+        asset: &dyn StoredAsset,
+        now: Timestamp,
+    ) -> Result<Self, StateError> {
+        let account = asset.account();
+        let names = names::all(view, asset)?;
+        let repositories: BTreeSet<String> = names.iter().map(Name::full_repository).collect();
+
         let (mut earliest, mut is_tracked) = (BTreeMap::new(), false);
         for repository in &repositories {
-            let sightings = first_seen::of_repository(view, &asset.account, repository)?;
+            let sightings = first_seen::of_repository(view, account, repository)?;
             is_tracked |= sightings.is_some();
             for sighting in sightings.into_iter().flatten() {
                 let known = earliest.entry(sighting.key).or_insert(sighting.first_seen);
@@ -43,14 +47,14 @@ impl RepositoryHistory {
             }
         }
         // Only the findings of current assets are recorded.
-        let brief = image::brief(view, &asset.account, &asset.digest)?;
+        let brief = image::brief(view, account, &asset.digest())?;
         let listed = listing::with_current_tags(view, brief.into_iter().collect())?;
         is_tracked &= listed.iter().all(|listed| !listed.tags.is_empty());
-        let is_new = asset.created_at > now.plus_ms(-NEW_REPOSITORY_MS);
+        let is_new = asset.added_at() > now.plus_ms(-NEW_REPOSITORY_MS);
         Ok(Self {
             first_seen: earliest,
-            targets: triage::settings(view, &asset.account)?.targets,
-            untracked_since: (!is_tracked && !is_new).then_some(asset.created_at),
+            targets: triage::settings(view, account)?.targets,
+            untracked_since: (!is_tracked && !is_new).then_some(asset.added_at()),
         })
     }
 
@@ -65,9 +69,16 @@ impl RepositoryHistory {
 
 impl FindingHistory for RepositoryHistory {
     fn first_seen(&self, finding: &Finding) -> Option<Timestamp> {
-        let key = FindingKey::new(listed_id(finding), finding.package_kind, &finding.package_name);
+        let recorded = |id: &String| {
+            self.first_seen.get(&FindingKey::new(id, finding.package_kind, &finding.package_name))
+        };
+        // An advisory that just got its CVE ID is still recorded under its former ID.
+        let aliases = finding.aliases.iter().chain(&finding.cves).chain([&finding.vulnerability]);
+        let recorded =
+            recorded(finding.display_id()).or_else(|| aliases.filter_map(recorded).min());
+
         let estimate = self.untracked_since.map(|at| at.max(finding.published.unwrap_or_default()));
-        self.first_seen.get(&key).map(|at| Timestamp::from(*at)).or(estimate)
+        recorded.map(|at| Timestamp::from(*at)).or(estimate)
     }
 
     fn target_days(&self, finding: &Finding) -> Option<u32> {

@@ -16,7 +16,8 @@ use kedge_artifact::finding::{Finding, Matches};
 use kedge_artifact::not_checked::{NotChecked, not_checked};
 use kedge_artifact::package::PackageKind;
 use kedge_artifact::sbom::Sbom;
-use kedge_model::image::Image;
+use kedge_assess::Name;
+use kedge_model::asset::StoredAsset;
 use std::collections::HashMap;
 use std::sync::Arc;
 
@@ -65,6 +66,8 @@ pub struct ImageFindings {
     pub findings: Vec<PackageFinding>,
     /// Gaps in the results.
     pub not_checked: Vec<NotChecked>,
+    /// Number of findings that are not open.
+    pub hidden_count: usize,
 }
 
 /// The results for several images, in order.
@@ -84,17 +87,17 @@ impl Joiner {
         Self { results, matcher, recent: RecentCache::new(JOINED_KEPT_MAX, JOINED_FINDINGS_MAX) }
     }
 
-    /// Returns the current results for the images, in order. `subject` identifies the group of
+    /// Returns the current results for the assets under their names, in order. `subject` identifies the group of
     /// images, and earlier results for it are reused.
     pub async fn of(
         &self,
         subject: &str,
-        images: Vec<Image>,
+        images: Vec<(Box<dyn StoredAsset>, Option<Name>)>,
     ) -> Result<Arc<JoinedFindings>, Fault> {
         let known = self.recent.get(&subject.to_owned()).unwrap_or_default();
         let mut names = Vec::with_capacity(images.len());
-        for image in &images {
-            names.push(self.matcher.findings_key(image).await?);
+        for (asset, name) in &images {
+            names.push(self.matcher.findings_key(&**asset, name.as_ref()).await?);
         }
         if known.iter().map(|part| &part.name).eq(&names) {
             return Ok(known);
@@ -102,12 +105,12 @@ impl Joiner {
         let parts: HashMap<&(Digest, String), &Arc<ImageFindings>> =
             known.iter().map(|part| (&part.name, part)).collect();
         let mut wanted = Vec::with_capacity(images.len());
-        for (image, name) in images.into_iter().zip(names) {
-            let part = parts.get(&name).map(|part| Arc::clone(part));
+        for ((asset, name), key) in images.into_iter().zip(names) {
+            let part = parts.get(&key).map(|part| Arc::clone(part));
             wanted.push(async move {
                 match part {
                     Some(part) => Ok(Step::Known(part)),
-                    None => self.part(&image, name).await.map(Step::New),
+                    None => self.part(&*asset, name.as_ref(), key).await.map(Step::New),
                 }
             });
         }
@@ -119,10 +122,15 @@ impl Joiner {
         Ok(joined)
     }
 
-    async fn part(&self, image: &Image, name: (Digest, String)) -> Result<ImageFindings, Fault> {
-        let sbom = self.results.sbom(image).await?;
-        let matches = self.matcher.of_image(image, Arc::clone(&sbom)).await?;
-        Ok(blocking(move || Ok(part(name, &sbom, &matches))).await?)
+    async fn part(
+        &self,
+        asset: &dyn StoredAsset,
+        name: Option<&Name>,
+        key: (Digest, String),
+    ) -> Result<ImageFindings, Fault> {
+        let sbom = self.results.sbom(asset).await?;
+        let matches = self.matcher.findings(asset, name, Arc::clone(&sbom)).await?;
+        Ok(blocking(move || Ok(part(key, &sbom, &matches))).await?)
     }
 }
 
@@ -131,6 +139,7 @@ fn part(name: (Digest, String), sbom: &Sbom, matches: &Matches) -> ImageFindings
         name,
         findings: matches.findings.iter().map(found).collect(),
         not_checked: not_checked(&matches.gaps(sbom)),
+        hidden_count: matches.suppressed.len(),
     }
 }
 
@@ -220,7 +229,12 @@ mod tests {
     }
 
     fn part(findings: Vec<PackageFinding>) -> ImageFindings {
-        ImageFindings { name: (Digest::of(b"a"), String::new()), findings, not_checked: Vec::new() }
+        ImageFindings {
+            name: (Digest::of(b"a"), String::new()),
+            findings,
+            not_checked: Vec::new(),
+            hidden_count: 0,
+        }
     }
 
     #[test]

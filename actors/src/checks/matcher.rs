@@ -1,34 +1,41 @@
 //! The matching service. It opens the active generation once and caches results by their inputs.
 
-use crate::checks::decisions::{ActiveDecisions, DecisionCache};
+use crate::checks::decisions::{ActiveDecisions, CoverageIndex, DecisionCache};
+use crate::checks::named_waivers::NamedWaivers;
+use crate::checks::no_data::NoData;
 use crate::checks::vex::{AddError, Statements, Summary, VexCache};
+use crate::checks::{exceptions, names};
 use crate::feeds::storage::OpenSegments;
-use crate::images::results::attached::merged_key;
+use crate::images::results::attached::{AttachedDocuments, merged_key};
+use crate::images::results::result;
 use crate::limits::{
-    CACHED_FINDINGS_MAX, CACHED_RESULTS_MAX, GENERATIONS_CACHED_MAX, MATCH_CACHED_MIN,
+    CACHED_FINDINGS_MAX, CACHED_RESULTS_MAX, FEED_REPAIR_INTERVAL, GENERATIONS_CACHED_MAX,
+    MATCH_CACHED_MIN, WAIVER_REPOSITORIES_MAX,
 };
 use crate::runtime::fault::Fault;
 use crate::runtime::recent::RecentCache;
 use crate::runtime::shared::{Shared, blocking, free};
+use crate::signatures::coverage::LookupCoverage;
 use futures::future::BoxFuture;
-use kedge_artifact::advisory::{
-    Advisory, AdvisorySource, Candidate, EndOfLife, Epss, Kev, Scope, SourceError,
-};
+use kedge_artifact::advisory::AdvisorySource;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::finding::{Matches, Reason, Suppressed};
+use kedge_artifact::problem::Problem;
 use kedge_artifact::sbom::Sbom;
-use kedge_artifact::time::Timestamp;
+use kedge_assess::{Finder, Name, unreadable_data};
 use kedge_feeds::dataset::Dataset;
 use kedge_feeds::published::Registry;
-use kedge_matcher::{Matching, RULES_VERSION};
+use kedge_matcher::{AdvisoryCache, RULES_VERSION};
+use kedge_model::asset::StoredAsset;
+use kedge_model::decision::{Decision, Scope};
 use kedge_model::feed::Generation;
-use kedge_model::image::Image;
 use kedge_model::tokens::AccountName;
 use kedge_policy::facts::PublishedVersions;
 use kedge_state::feed;
 use parking_lot::Mutex;
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::time::Instant;
 
 /// Returns the version of the code that turns an SBOM and a generation into findings. It is part of
 /// every cache key and stored result.
@@ -47,7 +54,7 @@ pub(crate) fn engine_with(statements: &Statements) -> String {
 
 type Loaded = (Generation, Arc<Dataset>);
 /// Caches of recently read advisory rows, by generation.
-type RowCaches = VecDeque<(String, Arc<kedge_matcher::AdvisoryCache>)>;
+type RowCaches = VecDeque<(String, Arc<AdvisoryCache>)>;
 
 /// Finds vulnerabilities. Cheap to share.
 pub struct Matcher {
@@ -58,34 +65,51 @@ pub struct Matcher {
     documents: VexCache,
     decisions: DecisionCache,
     segments: OpenSegments,
+    last_repair: Mutex<Option<Instant>>,
 }
 
 /// Matches any SBOM with one asset's statements, without caching the result.
 pub(crate) struct SbomMatcher {
     dataset: Option<Arc<Dataset>>,
     statements: Arc<Statements>,
-    rows: Arc<kedge_matcher::AdvisoryCache>,
+    rows: Arc<AdvisoryCache>,
 }
 
 impl SbomMatcher {
     pub(crate) fn find(&self, sbom: &Sbom) -> Matches {
-        let source = source(self.dataset.as_deref());
-        let mut matches = self.statements.with_corrected(sbom, |sbom, options| {
-            Matching { sbom, source, options, cache: &self.rows }.find()
-        });
-        if let Some((decisions, _)) = &self.statements.decided {
-            decisions.apply(&mut matches);
-        }
-        matches
+        self.finder().find(sbom, self.statements.adjustments())
     }
+
+    fn finder(&self) -> Finder<'_> {
+        Finder { feeds: source(self.dataset.as_deref()), cache: &self.rows }
+    }
+}
+
+/// Fails if feed data could not be read, because findings may then be missing.
+pub(crate) fn ensure_readable<'a>(
+    problems: impl IntoIterator<Item = &'a Problem>,
+) -> Result<(), Fault> {
+    let Some(Problem { place, message, .. }) = unreadable_data(problems) else { return Ok(()) };
+    let text = format!(
+        "the vulnerability data for {place} is damaged on this node: {message}; if no peer can \
+         repair it, run 'kedgectl feed sync' or import the feeds again"
+    );
+    Err(Fault::transient("feed_generation_unreadable", 503, text))
 }
 
 impl Matcher {
     #[must_use]
     pub fn new(shared: Arc<Shared>) -> Self {
-        let (loaded, row_caches, documents, decisions, segments) = Default::default();
-        let recent = RecentCache::new(CACHED_RESULTS_MAX, CACHED_FINDINGS_MAX);
-        Self { shared, loaded, recent, row_caches, documents, decisions, segments }
+        Self {
+            shared,
+            loaded: tokio::sync::Mutex::default(),
+            recent: RecentCache::new(CACHED_RESULTS_MAX, CACHED_FINDINGS_MAX),
+            row_caches: Mutex::default(),
+            documents: VexCache::default(),
+            decisions: DecisionCache::default(),
+            segments: OpenSegments::default(),
+            last_repair: Mutex::default(),
+        }
     }
 
     /// Returns the active generation, or `None` before the first sync or import.
@@ -125,6 +149,28 @@ impl Matcher {
         Box::pin(self.segments.open(&self.shared, blob))
     }
 
+    /// Replaces the damaged files of the active generation with the copies of peers, and closes the
+    /// generation, so that the next use opens it again.
+    pub(crate) async fn repair(&self) -> Result<(), Fault> {
+        let mut loaded = self.loaded.lock().await;
+        if self.last_repair.lock().is_some_and(|at| at.elapsed() < FEED_REPAIR_INTERVAL) {
+            return Ok(());
+        }
+
+        for blob in self.shared.handle.read(kedge_state::feed_sync::active_blobs)? {
+            if let Err(error) = self.shared.heal_blob(blob).await {
+                tracing::error!(%blob, %error, "failed to repair feed data");
+            }
+        }
+
+        // These hold the damaged files open, and remember the failed lookups.
+        *loaded = None;
+        self.segments.clear();
+        self.row_caches.lock().clear();
+        *self.last_repair.lock() = Some(Instant::now());
+        Ok(())
+    }
+
     /// Fetches the active generation to this node. If an earlier generation was already open, also
     /// opens the active generation, so that the next query need not wait. Returns true if there is
     /// an active generation.
@@ -139,23 +185,33 @@ impl Matcher {
         Ok(!blobs.is_empty())
     }
 
-    /// Matches an image against the active generation and applies the account's VEX documents.
-    pub fn of_image<'a>(
+    /// Returns an asset's findings in the active generation. Without a name, a waiver applies only
+    /// if it applies under all the asset's names.
+    pub fn findings<'a>(
         &'a self,
-        image: &'a Image,
+        asset: &'a dyn StoredAsset,
+        name: Option<&'a Name>,
         sbom: Arc<Sbom>,
     ) -> BoxFuture<'a, Result<Arc<Matches>, Fault>> {
         // Boxed for the same reason as [`Self::open`].
         Box::pin(async move {
-            let content = crate::images::results::result(image)?.sbom_content;
-            let statements = self.statements(image).await?;
-            self.matches_in(self.dataset().await?, content, sbom, statements).await
+            let content = result(asset)?.sbom_content;
+            let statements = self.statements(asset, name).await?;
+            let matches = self.matches_in(self.dataset().await?, content, sbom, statements).await?;
+            Ok(self.lookups(asset)?.add_gap(matches))
         })
     }
 
-    pub(super) async fn for_asset(&self, asset: &Image) -> Result<SbomMatcher, Fault> {
-        let (dataset, statements) = (self.dataset().await?, self.statements(asset).await?);
-        Ok(self.with_inputs(dataset, statements))
+    pub(super) fn lookups(&self, asset: &dyn StoredAsset) -> Result<LookupCoverage, Fault> {
+        Ok(self.shared.handle.read(|view| LookupCoverage::read(view, asset))?)
+    }
+
+    pub(super) async fn for_asset(
+        &self,
+        asset: &dyn StoredAsset,
+        name: &Name,
+    ) -> Result<SbomMatcher, Fault> {
+        Ok(self.with_inputs(self.dataset().await?, self.statements(asset, Some(name)).await?))
     }
 
     pub(crate) fn with_inputs(
@@ -166,60 +222,116 @@ impl Matcher {
         SbomMatcher { rows: self.row_cache(dataset.as_deref()), dataset, statements }
     }
 
-    /// Returns a key for an image's findings, derived from its SBOM, the advisory data and the VEX
-    /// documents. Equal keys imply equal findings.
-    pub(crate) async fn findings_key(&self, image: &Image) -> Result<(Digest, String), Fault> {
-        let content = crate::images::results::result(image)?.sbom_content;
-        let statements = self.unloaded_statements(image).await?;
-        Ok((content, inputs_key(self.dataset().await?.as_deref(), &statements.mark)))
+    /// Returns a key for an asset's findings, derived from its SBOM, the advisory data and the
+    /// statements. Equal keys imply equal findings.
+    pub(crate) async fn findings_key(
+        &self,
+        asset: &dyn StoredAsset,
+        name: Option<&Name>,
+    ) -> Result<(Digest, String), Fault> {
+        let content = result(asset)?.sbom_content;
+        let statements = self.unloaded_statements(asset, name).await?;
+        let mut key = inputs_key(self.dataset().await?.as_deref(), &statements.mark);
+        key.extend(self.lookups(asset)?.gap().map(|gap| gap.code));
+        Ok((content, key))
     }
 
-    /// Explains why a vulnerability is not reported for an image, or states that it is reported.
+    /// Explains why a vulnerability is not reported for an asset, or states that it is reported.
     /// Also returns the vulnerability's suppressed matches in kernel headers, which
-    /// [`Self::of_image`] does not list.
+    /// [`Self::findings`] does not list.
     pub async fn explain_absence(
         &self,
-        image: &Image,
+        asset: &dyn StoredAsset,
+        name: Option<&Name>,
         sbom: Arc<Sbom>,
         id: String,
     ) -> Result<(Vec<Reason>, Vec<Suppressed>), Fault> {
-        let dataset = self.dataset().await?;
-        let statements = self.statements(image).await?;
-        let shelf = self.row_cache(dataset.as_deref());
+        let matcher = self.with_inputs(self.dataset().await?, self.statements(asset, name).await?);
         let explain = move || {
-            let source = source(dataset.as_deref());
-            Ok(statements.with_corrected(&sbom, |sbom, options| {
-                let matching = Matching { sbom, source, options, cache: &shelf };
-                (matching.explain_absence(&id, None), matching.kernel_header_matches(&id))
-            }))
+            Ok(matcher.finder().explain_absence(&sbom, matcher.statements.adjustments(), &id))
         };
         Ok(blocking(explain).await?)
     }
 
-    /// Returns the statements that apply to an image.
-    pub async fn statements(&self, image: &Image) -> Result<Arc<Statements>, Fault> {
-        self.documents.load_attached(&self.shared, self.unloaded_statements(image).await?).await
+    /// Returns the statements that apply to an asset under a name, or under all its names.
+    pub async fn statements(
+        &self,
+        asset: &dyn StoredAsset,
+        name: Option<&Name>,
+    ) -> Result<Arc<Statements>, Fault> {
+        let statements = self.unloaded_statements(asset, name).await?;
+        self.documents.load_attached(&self.shared, statements).await
     }
 
     /// Has the key of [`Self::statements`] but reads no attached document, which keeps admission fast.
-    async fn unloaded_statements(&self, image: &Image) -> Result<Arc<Statements>, Fault> {
-        let undecided = self.documents.of_image(&self.shared, image).await?;
-        let own = self.decisions(&image.account).await?.of_image(&self.shared, image)?;
+    async fn unloaded_statements(
+        &self,
+        asset: &dyn StoredAsset,
+        name: Option<&Name>,
+    ) -> Result<Arc<Statements>, Fault> {
+        let names = self.waiver_names(asset, name)?;
+        let undecided = self.documents.of_asset(&self.shared, asset, &names).await?;
+        let own = self.decisions(asset.account()).await?.of_asset(asset.digest(), &names);
         if own.is_empty() {
             return Ok(undecided);
         }
+
         let mut all = undecided.with(own.mark(&undecided.mark), undecided.options.clone());
         all.decided = Some((own, undecided.mark.clone()));
         Ok(Arc::new(all))
     }
 
-    /// Returns an image's statements without triage decisions.
+    /// Returns the statements under all names of an asset, without triage decisions.
     pub(crate) async fn undecided_statements(
         &self,
-        image: &Image,
+        asset: &dyn StoredAsset,
     ) -> Result<Arc<Statements>, Fault> {
-        let statements = self.documents.of_image(&self.shared, image).await?;
+        let names = self.waiver_names(asset, None)?;
+        let statements = self.documents.of_asset(&self.shared, asset, &names).await?;
         self.documents.load_attached(&self.shared, statements).await
+    }
+
+    fn waiver_names(
+        &self,
+        asset: &dyn StoredAsset,
+        name: Option<&Name>,
+    ) -> Result<Vec<Name>, Fault> {
+        if let Some(name) = name {
+            return Ok(vec![name.clone()]);
+        }
+
+        let mut names = names::repositories(&self.shared, asset)?;
+        if names.len() > WAIVER_REPOSITORIES_MAX {
+            names.clear();
+        }
+        Ok(names)
+    }
+
+    pub(crate) async fn named_waivers(&self, account: &AccountName) -> Result<NamedWaivers, Fault> {
+        Ok(NamedWaivers::new(
+            exceptions::of_account(&self.shared, account)?,
+            &*self.decisions(account).await?,
+            self.vex(account).await?.names_repositories(),
+        ))
+    }
+
+    /// Returns true if the findings under `name` may differ from those under all of the asset's
+    /// names.
+    pub(super) async fn depends_on_name(
+        &self,
+        asset: &dyn StoredAsset,
+        name: &Name,
+        attached: &AttachedDocuments,
+    ) -> Result<bool, Fault> {
+        let own = names::repositories(&self.shared, asset)?;
+        let repositories: Vec<String> =
+            own.iter().chain([name]).map(Name::full_repository).collect();
+        if repositories.iter().all(|repository| *repository == repositories[0]) {
+            return Ok(false);
+        }
+
+        let waivers = self.named_waivers(asset.account()).await?;
+        Ok(waivers.distinguish(repositories.iter().map(String::as_str), !attached.is_empty()))
     }
 
     pub(crate) async fn decisions(
@@ -227,6 +339,18 @@ impl Matcher {
         account: &AccountName,
     ) -> Result<Arc<ActiveDecisions>, Fault> {
         self.decisions.of(&self.shared, account).await
+    }
+
+    /// Returns the sorted repositories that a decision is limited to.
+    pub async fn covered_repositories(&self, decision: &Decision) -> Result<Vec<String>, Fault> {
+        if !matches!(decision.scope, Scope::Repository | Scope::Team) {
+            return Ok(Vec::new());
+        }
+
+        let coverage = CoverageIndex::load(&self.shared, decision).await?;
+        let mut repositories: Vec<String> = coverage.places.into_keys().collect();
+        repositories.sort_unstable();
+        Ok(repositories)
     }
 
     /// Returns the statements in an account's VEX documents.
@@ -246,8 +370,12 @@ impl Matcher {
 
     /// Returns the version of all inputs to an image's results other than the SBOM and the
     /// generation.
-    pub fn engine<'a>(&'a self, image: &'a Image) -> BoxFuture<'a, Result<String, Fault>> {
-        Box::pin(async move { Ok(engine_with(&*self.unloaded_statements(image).await?)) })
+    pub fn engine<'a>(
+        &'a self,
+        asset: &'a dyn StoredAsset,
+        name: Option<&'a Name>,
+    ) -> BoxFuture<'a, Result<String, Fault>> {
+        Box::pin(async move { Ok(engine_with(&*self.unloaded_statements(asset, name).await?)) })
     }
 
     /// Returns package registry data for the packages in an SBOM.
@@ -265,6 +393,9 @@ impl Matcher {
 
     /// Matches an SBOM against a generation, or against no data. `content` is the digest of the
     /// stored SBOM's bytes.
+    ///
+    /// # Errors
+    /// Fails if the feed data is damaged and cannot be repaired. Such a result is never cached.
     pub async fn matches_in(
         &self,
         dataset: Option<Arc<Dataset>>,
@@ -277,40 +408,34 @@ impl Matcher {
         if let Some(known) = self.recent.get(&key) {
             return Ok(known);
         }
-        let (shared, shelf) = (Arc::clone(&self.shared), self.row_cache(dataset.as_deref()));
-        // The disk cache has the findings before decisions, so a decision does not outdate it.
-        let mark = statements.decided.as_ref().map_or(&statements.mark, |(_, undecided)| undecided);
-        let inputs = inputs_key(dataset.as_deref(), mark);
-        let name = format!("matches\0{content}\0{inputs}\0{}", engine_version());
-        let found = blocking(move || {
-            let cached = shared.cache.get(&name).and_then(|it| serde_json::from_slice(&it).ok());
-            let mut matches: Matches = cached.unwrap_or_else(|| {
-                let started = std::time::Instant::now();
-                let source = source(dataset.as_deref());
-                let matches = statements.with_corrected(&sbom, |sbom, options| {
-                    Matching { sbom, source, options, cache: &shelf }.find()
-                });
-                if started.elapsed() >= MATCH_CACHED_MIN
-                    && let Ok(bytes) = serde_json::to_vec(&matches)
-                {
-                    shared.cache.put(&name, &bytes);
-                }
-                matches
-            });
-            if let Some((decisions, _)) = &statements.decided {
-                decisions.apply(&mut matches);
+
+        let find = |dataset| {
+            let matcher = self.with_inputs(dataset, Arc::clone(&statements));
+            let shared = Arc::clone(&self.shared);
+            let sbom = Arc::clone(&sbom);
+            blocking(move || Ok(find_cached(&shared, &matcher, content, &sbom)))
+        };
+        let mut matches = find(dataset).await?;
+        if let Err(damaged) = ensure_readable(&matches.problems) {
+            self.repair().await?;
+
+            // Another generation may have been activated meanwhile.
+            let reopened = self.dataset().await?;
+            if inputs_key(reopened.as_deref(), &statements.mark) != key.1 {
+                return Err(damaged);
             }
-            Ok(matches)
-        })
-        .await?;
-        let found = Arc::new(found);
-        let weight = found.findings.len() + found.suppressed.len();
-        free(self.recent.insert(key, weight, &found));
-        Ok(found)
+            matches = find(reopened).await?;
+            ensure_readable(&matches.problems)?;
+        }
+
+        let matches = Arc::new(matches);
+        let weight = matches.findings.len() + matches.suppressed.len();
+        free(self.recent.insert(key, weight, &matches));
+        Ok(matches)
     }
 
     /// Returns the generation's row cache, which is shared between SBOMs.
-    fn row_cache(&self, dataset: Option<&Dataset>) -> Arc<kedge_matcher::AdvisoryCache> {
+    fn row_cache(&self, dataset: Option<&Dataset>) -> Arc<AdvisoryCache> {
         let Some(dataset) = dataset else { return Arc::default() };
         let generation = &dataset.manifest().generation;
         let mut row_caches = self.row_caches.lock();
@@ -331,6 +456,31 @@ impl Matcher {
     }
 }
 
+/// The disk cache has the findings before decisions, so a decision does not outdate it. Blocks.
+fn find_cached(shared: &Shared, matcher: &SbomMatcher, content: Digest, sbom: &Sbom) -> Matches {
+    let SbomMatcher { dataset, statements, .. } = matcher;
+    let adjustments = statements.adjustments();
+    let mark = statements.decided.as_ref().map_or(&statements.mark, |(_, undecided)| undecided);
+    let inputs = inputs_key(dataset.as_deref(), mark);
+    let key = format!("matches\0{content}\0{inputs}\0{}", engine_version());
+
+    let cached = shared.cache.get(&key).and_then(|bytes| serde_json::from_slice(&bytes).ok());
+    let mut matches: Matches = cached.unwrap_or_else(|| {
+        let started = Instant::now();
+        let matches = matcher.finder().find_before_waivers(sbom, adjustments);
+        if started.elapsed() >= MATCH_CACHED_MIN
+            && unreadable_data(&matches.problems).is_none()
+            && let Ok(bytes) = serde_json::to_vec(&matches)
+        {
+            shared.cache.put(&key, &bytes);
+        }
+        matches
+    });
+
+    adjustments.apply_waivers(sbom, &mut matches);
+    matches
+}
+
 /// Returns a key for the advisory data and VEX documents that results depend on.
 fn inputs_key(dataset: Option<&Dataset>, mark: &str) -> String {
     // The generation ID covers only the content. The key also needs the fetch times, because they
@@ -345,39 +495,5 @@ fn source(dataset: Option<&Dataset>) -> &dyn AdvisorySource {
     match dataset {
         Some(dataset) => dataset,
         None => &NoData,
-    }
-}
-
-/// The advisory source used before any data exists. Every lookup is empty and nothing is covered,
-/// so the matcher reports each scope as unchecked.
-struct NoData;
-
-impl AdvisorySource for NoData {
-    fn generation(&self) -> String {
-        String::new()
-    }
-
-    fn candidates(&self, _: &Scope, _: &str) -> Result<Vec<Candidate>, SourceError> {
-        Ok(Vec::new())
-    }
-
-    fn coverage(&self, _: &Scope) -> Option<Timestamp> {
-        None
-    }
-
-    fn by_id(&self, _: &str) -> Result<Vec<Advisory>, SourceError> {
-        Ok(Vec::new())
-    }
-
-    fn epss(&self, _: &str) -> Option<Epss> {
-        None
-    }
-
-    fn kev(&self, _: &str) -> Option<Kev> {
-        None
-    }
-
-    fn end_of_life(&self, _: &str, _: &str) -> Option<EndOfLife> {
-        None
     }
 }

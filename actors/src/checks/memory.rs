@@ -29,7 +29,7 @@ impl MemoryBudget {
         is_new
     }
 
-    pub(crate) async fn release(&self) {
+    pub async fn release(&self) {
         *self.reserved.lock().await = None;
     }
 }

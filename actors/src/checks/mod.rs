@@ -1,10 +1,10 @@
-//! Vulnerability matching and policy evaluation for images.
+//! Loads the inputs of assessments (`kedge_assess`) from the state, and stores the results.
 //!
-//! `matcher` computes an image's findings from its SBOM and the active generation. It applies the
-//! account's `corrections`, and the *statements* from `vex` documents, `exceptions` and
-//! `annotations`. `evaluator` evaluates the findings against a policy, and `verdicts` stores the
-//! resulting *verdict* if it has changed. `preview` shows how another policy would change the
-//! verdicts, and `prediction` how other packages would.
+//! `names` selects the names under which an asset is assessed. `matcher` computes its findings with
+//! the account's `corrections` and `decisions`, and the *statements* from `vex` documents,
+//! `exceptions` and `annotations`. `evaluator` adds the `facts` and the `policy_context`, and
+//! `verdicts` stores the result with the keys of its `inputs`. `preview` shows how another policy
+//! would change the verdicts, and `prediction` how other packages would.
 
 pub mod alerts;
 pub mod annotations;
@@ -14,16 +14,22 @@ pub mod decisions;
 pub mod evaluator;
 pub(crate) mod exceptions;
 pub mod export;
+mod facts;
 mod finding_history;
 pub mod history;
+pub(crate) mod inputs;
+pub mod job;
 pub mod joined;
 pub mod matcher;
 pub mod memory;
+pub(crate) mod named_waivers;
+pub mod names;
+mod no_data;
 mod policy_context;
 pub mod prediction;
 pub mod preview;
 mod skipped;
-mod source_history;
 pub mod sources;
+mod stale_feeds;
 pub(crate) mod verdicts;
 pub mod vex;

@@ -15,13 +15,15 @@ use kedge_artifact::digest::Digest;
 use kedge_artifact::reference::Reference;
 use kedge_artifact::sbom::Sbom;
 use kedge_artifact::time::Timestamp;
-use kedge_model::image::{Image, ImageTag};
+use kedge_assess::Name;
+use kedge_model::asset::StoredAsset;
+use kedge_model::image::Image;
 use kedge_model::relationship::Relationship;
 use kedge_model::source::Source;
 use kedge_model::stig::Evaluation;
 use kedge_model::tokens::AccountName;
 use kedge_policy::facts::{self, Ancestry, FindingHistory, Previous, PublishedVersions};
-use kedge_policy::{ImageFacts, Policy, RequiredContext};
+use kedge_policy::{Policy, RequiredContext};
 use kedge_state::row::StateError;
 use kedge_state::{image, relationship, source, stig, tag};
 use kedge_storage::kv::View;
@@ -29,7 +31,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// The rows that make up a policy context, before their documents are loaded.
-pub(super) struct ContextRows {
+#[derive(Default)]
+pub(crate) struct ContextRows {
     required: RequiredContext,
     evaluations: Vec<Evaluation>,
     sources: Vec<Source>,
@@ -64,7 +67,7 @@ enum PreviousSbom {
 impl ContextRows {
     /// Returns the part of the verdict key that covers these inputs; empty if there are none. Stored
     /// verdicts are looked up by it, so the hashed bytes must never change.
-    pub(super) fn mark(&self) -> String {
+    pub(crate) fn mark(&self) -> String {
         let stigs = self.evaluations.iter().map(|it| format!("{} {}\n", it.id, it.uploaded_at.0));
         let sources = self.sources.iter().map(|it| format!("{} {}\n", it.id, it.last_updated.0));
         let previous = self.previous.iter().map(|it| it.key_line("after"));
@@ -135,14 +138,16 @@ fn quote(text: &str) -> String {
 }
 
 impl PolicyContext {
-    /// Adds this context to an image's facts.
-    pub(super) fn with<'a>(&'a self, facts: ImageFacts<'a>) -> ImageFacts<'a> {
-        let previous = match &self.previous {
+    pub(super) fn previous(&self) -> Previous<'_> {
+        match &self.previous {
             PreviousSbom::Unknown => Previous::Unknown,
             PreviousSbom::None => Previous::None,
             PreviousSbom::Sbom(sbom) => Previous::Sbom(sbom),
-        };
-        let beside = facts::PolicyContext {
+        }
+    }
+
+    pub(super) fn borrowed(&self) -> facts::PolicyContext<'_> {
+        facts::PolicyContext {
             stigs: Some(&self.stigs),
             sources: self.sources.as_deref(),
             ancestry: self.ancestry.as_ref(),
@@ -150,22 +155,26 @@ impl PolicyContext {
             published: self.published.as_ref(),
             history: self.history.as_ref().map(|it| it as &dyn FindingHistory),
             attestations: self.attestations.as_ref(),
-        };
-        ImageFacts { previous, context: beside, ..facts }
+        }
     }
 }
 
 impl Evaluator {
-    /// Looks up the context rows that any of the policies needs for an image and tag.
-    pub(super) async fn context_rows(
+    /// Looks up the context rows that any of the policies needs for an asset under a name.
+    pub(crate) async fn context_rows(
         &self,
-        image: &Image,
-        seen: &ImageTag,
+        asset: &dyn StoredAsset,
+        seen: &Name,
         policies: &[&Policy],
     ) -> Result<ContextRows, Fault> {
         let asks = policies
             .iter()
             .fold(RequiredContext::default(), |asks, policy| asks.or(policy.required_context()));
+        let history = self.finding_history(asset, asks)?;
+        let Some(image) = asset.image() else {
+            return Ok(ContextRows { history, ..ContextRows::default() });
+        };
+
         let (account, name) = (&image.account, image.digest.to_string());
         let read = self.shared.handle.read(|view| {
             let related = relationship::of_side(view, account, &name)?;
@@ -192,7 +201,6 @@ impl Evaluator {
         };
         let related = |image| self.shared.handle.read(|view| RelatedImage::read(view, image));
         let (previous, base) = (previous.map(related).transpose()?, base.map(related).transpose()?);
-        let history = self.finding_history(image, asks)?;
         let signatures = match asks.attestations {
             true => Some(self.signatures.inputs(image).await?),
             false => None,
@@ -210,9 +218,9 @@ impl Evaluator {
     }
 
     /// Reads the first-seen times of an asset if they are required.
-    pub(super) fn finding_history(
+    fn finding_history(
         &self,
-        asset: &Image,
+        asset: &dyn StoredAsset,
         required: RequiredContext,
     ) -> Result<Option<RepositoryHistory>, Fault> {
         if !required.history {
@@ -238,7 +246,7 @@ impl Evaluator {
     /// Loads the documents that the policy rules need.
     pub(super) async fn load_context(
         &self,
-        image: &Image,
+        asset: &dyn StoredAsset,
         found: ContextRows,
     ) -> Result<PolicyContext, Fault> {
         let previous = match (found.previous.as_ref().map(|it| &it.image), found.required.previous)
@@ -253,7 +261,7 @@ impl Evaluator {
             false => None,
         };
         let published = match found.required.published {
-            true => Some(self.matcher.published(self.results.sbom(image).await?).await?),
+            true => Some(self.matcher.published(self.results.sbom(asset).await?).await?),
             false => None,
         };
         let base = match &found.base {
@@ -282,7 +290,7 @@ impl Evaluator {
     async fn source_sboms(&self, sources: &[Source]) -> Result<Vec<Arc<Sbom>>, Fault> {
         let mut sboms = Vec::with_capacity(sources.len());
         for source in sources {
-            sboms.push(self.results.sbom(&source.as_image()).await?);
+            sboms.push(self.results.sbom(source).await?);
         }
         Ok(sboms)
     }
@@ -292,9 +300,8 @@ impl Evaluator {
 pub(super) fn previous(
     view: &dyn View,
     image: &Image,
-    seen: &ImageTag,
+    Name { registry, repository, tag }: &Name,
 ) -> Result<Option<Image>, StateError> {
-    let ImageTag { registry, repository, tag, .. } = seen;
     let tag = tag::tag(view, &image.account, registry, repository, tag)?;
     let history = tag.into_iter().flat_map(|tag| tag.history).map(|(digest, _)| digest);
     for digest in history.skip_while(|digest| *digest != image.digest).skip(1) {

@@ -1,24 +1,26 @@
 //! Matches and evaluates changed versions of an asset, with the asset's own advisory data,
 //! statements and policy context. Nothing is stored.
 
-use crate::checks::evaluator::{Evaluator, Facts, parts};
+use crate::checks::evaluator::Evaluator;
+use crate::checks::facts::{Facts, Matched};
 use crate::checks::matcher::SbomMatcher;
 use crate::checks::policy_context::PolicyContext;
-use crate::checks::sources::source_facts;
 use crate::runtime::fault::Fault;
 use kedge_artifact::finding::Matches;
 use kedge_artifact::sbom::Sbom;
 use kedge_artifact::time::Timestamp;
+use kedge_assess::Name;
+use kedge_model::asset::StoredAsset;
 use kedge_model::image::{Image, ImageTag};
 use kedge_policy::facts::{Ancestor, Ancestry};
-use kedge_policy::{Evaluation, ImageFacts, Policy};
+use kedge_policy::{Evaluation, Policy};
 use std::sync::Arc;
 
 /// The inputs for predictions about one asset. The methods block.
 pub struct Predictor {
     facts: Facts,
-    seen: ImageTag,
-    is_source: bool,
+    name: Name,
+    matched: Matched,
     matcher: SbomMatcher,
     policy: Option<(Arc<Policy>, PolicyContext)>,
     now: Timestamp,
@@ -32,27 +34,26 @@ pub struct NewBase {
 }
 
 impl Evaluator {
-    /// Gathers the inputs for an image under a tag, or for a source that was converted to an image.
-    /// Without a policy ID, the predictor only matches.
+    /// Gathers the inputs for an asset under a name. Without a policy ID, the predictor only matches.
     pub async fn predictor(
         &self,
-        asset: &Image,
-        tag: &str,
-        is_source: bool,
+        asset: &dyn StoredAsset,
+        name: Name,
         policy_id: Option<&str>,
     ) -> Result<Predictor, Fault> {
-        let seen = parts(asset, tag);
         let policy = match policy_id {
             Some(id) => {
-                let policy = self.policy(&asset.account, Some(id)).await?.policy;
-                let rows = self.context_rows(asset, &seen, &[&*policy]).await?;
+                let policy = self.policy(asset.account(), Some(id)).await?.policy;
+                let rows = self.context_rows(asset, &name, &[&*policy]).await?;
                 Some((policy, self.load_context(asset, rows).await?))
             }
             None => None,
         };
-        let facts = self.gather(asset).await?;
-        let matcher = self.matcher.for_asset(asset).await?;
-        Ok(Predictor { facts, seen, is_source, matcher, policy, now: self.shared.now() })
+
+        let facts = self.facts(asset).await?;
+        let matched = self.matched(asset, &name).await?;
+        let matcher = self.matcher.for_asset(asset, &name).await?;
+        Ok(Predictor { facts, name, matched, matcher, policy, now: self.shared.now() })
     }
 
     pub async fn new_base(&self, image: &Image) -> Result<NewBase, Fault> {
@@ -75,12 +76,12 @@ impl Evaluator {
 impl Predictor {
     #[must_use]
     pub fn sbom(&self) -> &Sbom {
-        self.facts.sbom()
+        &self.matched.sbom
     }
 
     #[must_use]
     pub fn matches(&self) -> &Matches {
-        &self.facts.matches
+        &self.matched.matches
     }
 
     #[must_use]
@@ -103,23 +104,16 @@ impl Predictor {
         base: Option<&NewBase>,
     ) -> Option<Evaluation> {
         let (policy, context) = self.policy.as_ref()?;
+        let mut assessment = self.facts.assessment(&self.name, sbom, matches, Some(context));
+
         let ancestry;
-        let mut facts = ImageFacts {
-            sbom,
-            matches: Some(matches),
-            ..context.with(self.facts.named(&self.seen))
-        };
-        if self.is_source {
-            let facts = source_facts(facts.context.history, self.facts.named(&self.seen));
-            let facts = ImageFacts { sbom, matches: Some(matches), ..facts };
-            return Some(kedge_policy::evaluate_source(policy, &facts, self.now).0);
-        }
         if let Some(base) = base {
-            let unknown = facts.context.ancestry.map(|it| it.unknown.clone()).unwrap_or_default();
+            let context = &mut assessment.asset.context;
+            let unknown = context.ancestry.map(|it| it.unknown.clone()).unwrap_or_default();
             ancestry = Ancestry { ancestors: base.ancestors.clone(), unknown };
-            facts.context.ancestry = Some(&ancestry);
-            facts.context.base = Some(&base.sbom);
+            context.ancestry = Some(&ancestry);
+            context.base = Some(&base.sbom);
         }
-        Some(kedge_policy::evaluate(policy, &facts, self.now))
+        Some(assessment.verdict(policy, self.now).evaluation)
     }
 }

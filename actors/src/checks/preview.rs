@@ -7,6 +7,8 @@ mod totals;
 
 use crate::checks::cached_facts::{CachedFacts, cache_packages};
 use crate::checks::evaluator::Evaluator;
+use crate::checks::facts::Facts;
+use crate::checks::names;
 use crate::checks::policy_context::PolicyContext;
 use crate::images::contents::Contents;
 use crate::limits::{PREVIEW_CHANGES_MAX, PREVIEW_TIMEOUT, PREVIEWED_AT_A_TIME, PREVIEWS_KEPT_MAX};
@@ -15,6 +17,8 @@ use crate::runtime::recent::RecentCache;
 use crate::runtime::shared::{blocking, free};
 use futures::{StreamExt, TryStreamExt};
 use kedge_artifact::digest::Digest;
+use kedge_artifact::finding::Matches;
+use kedge_artifact::sbom::Sbom;
 use kedge_artifact::time::Timestamp;
 use kedge_feeds::dataset::Dataset;
 use kedge_model::evaluation::Action;
@@ -22,8 +26,7 @@ use kedge_model::image::{Image, ImageTag};
 use kedge_model::limits::IMAGE_TAGS_MAX;
 use kedge_model::tokens::AccountName;
 use kedge_policy::compare::{Comparison, ComparisonResult};
-use kedge_policy::facts::Previous;
-use kedge_policy::{Dockerfile, DockerfileMode, ImageFacts, ImageName, Policy, RequiredContext};
+use kedge_policy::{ImageName, Policy, RequiredContext};
 use kedge_state::account::{self, AccountKey};
 use kedge_state::{image, listing};
 use kedge_storage::kv::View;
@@ -221,14 +224,14 @@ impl Evaluator {
             }
             let mut engines = Vec::with_capacity(subjects.len());
             for subject in &subjects {
-                engines.push(self.matcher.engine(&subject.image).await?);
+                engines.push(self.matcher.engine(&subject.image, None).await?);
             }
             let (cache, run) = (self.shared.cache.clone(), Arc::clone(run));
             let evaluate = move || {
                 let comparison = Comparison::new(&run.before, &run.after);
                 let outcomes = subjects.into_iter().zip(engines).map(|(subject, engine)| {
-                    // Facts cached before a VEX document or exception was added must be gathered
-                    // again.
+                    // Facts must be gathered again if they were cached before a VEX document or
+                    // exception was added, or if the image's names have different waivers.
                     let read = || {
                         CachedFacts::read(&cache, &subject.image, false)
                             .filter(|brief| brief.engine == engine)
@@ -296,7 +299,7 @@ impl Evaluator {
         else {
             return Ok(Outcome::Skipped(Reason::Unreadable));
         };
-        let engine = self.matcher.engine(&subject.image).await?;
+        let engine = self.matcher.engine(&subject.image, None).await?;
         let (cache, run) = (self.shared.cache.clone(), Arc::clone(run));
         let evaluate = move || {
             let comparison = Comparison::new(&run.before, &run.after);
@@ -304,7 +307,7 @@ impl Evaluator {
                 CachedFacts::read(&cache, &subject.image, run.reads_packages())
                     .filter(|brief| brief.engine == engine)
             };
-            Ok(run.evaluate(&comparison, &subject, read, contents.as_ref(), &contexts))
+            Ok(run.evaluate(&comparison, &subject, read, contents, &contexts))
         };
         Ok(blocking(evaluate).await?)
     }
@@ -320,8 +323,8 @@ impl Evaluator {
         if run.required_context().is_any() {
             for index in tag_indexes {
                 let policies = [&*run.before, &*run.after];
-                let found =
-                    self.context_rows(&subject.image, &subject.tags[index], &policies).await?;
+                let name = names::of_tag(&subject.tags[index]);
+                let found = self.context_rows(&subject.image, &name, &policies).await?;
                 contexts.insert(index, self.load_context(&subject.image, found).await?);
             }
         }
@@ -344,31 +347,41 @@ impl Evaluator {
             // The image was just deleted.
             return Ok((digest, tag, Outcome::Unchanged));
         };
-        let facts = match self.gather(&subject.image).await {
-            Ok(facts) => Arc::new(facts),
-            Err(error) => {
-                tracing::warn!(image = %digest, %error, "skipping image in policy preview");
-                return Ok((digest, tag, Outcome::Skipped(Reason::Unreadable)));
-            }
-        };
-        self.cache_facts(&subject.image, &facts).await?;
-        let Ok(contexts) = self.contexts(run, &subject, run.tags_to_evaluate(&subject)).await
-        else {
-            return Ok((digest, tag, Outcome::Skipped(Reason::Unreadable)));
-        };
+        let outcome = self.evaluate_uncached(run, subject).await.unwrap_or_else(|error| {
+            tracing::warn!(image = %digest, %error, "skipping image in policy preview");
+            Outcome::Skipped(Reason::Unreadable)
+        });
+        Ok((digest, tag, outcome))
+    }
+
+    async fn evaluate_uncached(&self, run: &Arc<Run>, subject: Subject) -> Result<Outcome, Fault> {
+        let image = &subject.image;
+        let tag_indexes = run.tags_to_evaluate(&subject);
+        let facts = Arc::new(self.facts(image).await?);
+
+        let mut matched = BTreeMap::new();
+        for index in &tag_indexes {
+            matched
+                .insert(*index, self.matched(image, &names::of_tag(&subject.tags[*index])).await?);
+        }
+        if let Some(first) = matched.values().next() {
+            self.cache_facts(image, &facts, first).await?;
+        }
+
+        let contexts = self.contexts(run, &subject, tag_indexes).await?;
         let run = Arc::clone(run);
         let evaluate = move || {
             let comparison = Comparison::new(&run.before, &run.after);
-            let named = |seen| facts.named(seen);
-            Ok(run.evaluate_facts(&comparison, &subject, &contexts, false, named))
+            let findings = |index| (&*matched[&index].sbom, &*matched[&index].matches);
+            Ok(run.evaluate_facts(&comparison, (&subject, &facts), &contexts, false, findings))
         };
-        Ok((digest, tag, blocking(evaluate).await?))
+        Ok(blocking(evaluate).await?)
     }
 }
 
 impl Subject {
     fn name(&self) -> String {
-        self.tags.first().map(ImageTag::full_tag).unwrap_or_default()
+        super::names::display(&self.tags).unwrap_or_default()
     }
 }
 
@@ -402,7 +415,7 @@ impl Run {
         comparison: &Comparison<'_>,
         subject: &Subject,
         brief: impl FnOnce() -> Option<CachedFacts>,
-        contents: Option<&Contents>,
+        contents: Option<Contents>,
         contexts: &PolicyContexts,
     ) -> Outcome {
         let Subject { image, tags } = subject;
@@ -414,44 +427,27 @@ impl Run {
             return Outcome::Skipped(Reason::Time);
         }
         let Some(mut brief) = brief() else { return Outcome::Unknown };
-        let mode = match brief.is_actual {
-            true => DockerfileMode::Actual,
-            false => DockerfileMode::Guessed,
-        };
         let is_older = self.dataset.as_ref().is_some_and(|data| brief.update_scores(data));
-        self.evaluate_facts(comparison, subject, contexts, is_older, |seen| ImageFacts {
-            registry: &seen.registry,
-            repository: &seen.repository,
-            tag: &seen.tag,
-            digest: &image.digest,
-            image_id: Some(&result.image_id),
-            sbom: &brief.sbom,
-            files: contents.map(|contents| &*contents.files),
-            extras: Some(contents.map_or(&brief.extras, |contents| &contents.extras)),
-            altered: contents.map(|contents| &*contents.altered),
-            matches: Some(&brief.matches),
-            first_seen: None,
-            since: Some(image.created_at),
-            previous: Previous::Unknown,
-            context: kedge_policy::PolicyContext::default(),
-            dockerfile: Some(Dockerfile { text: &brief.dockerfile, mode, runs: &brief.runs }),
-            size: Some(brief.size),
-            layer_count: Some(u64::from(result.layer_count)),
-            architecture: &image.platform.architecture,
-            os: &image.platform.os,
+
+        let (facts, sbom, matches) = Facts::of_cached(image, result, brief, contents);
+        self.evaluate_facts(comparison, (subject, &facts), contexts, is_older, |_| {
+            (&sbom, &matches)
         })
     }
 
-    /// Returns the indexes of the tags to evaluate, one per distinct policy selection. Empty if
-    /// both policies treat all tags the same.
+    /// Returns the indexes of the tags to evaluate, one per distinct policy selection and
+    /// repository. Empty if both policies treat all tags the same.
     fn tags_to_evaluate(&self, subject: &Subject) -> Vec<usize> {
         let comparison = Comparison::new(&self.before, &self.after);
         let mut selections = HashSet::new();
         let mut is_new = |seen: &ImageTag| {
             let differs = comparison.differs(&name(&subject.image, seen));
+            let repository = names::of_tag(seen).full_repository();
             // The previous image differs per tag, so policies that read it need every tag
             // evaluated.
-            differs.is_some_and(|both| selections.insert(both) || self.required_context().previous)
+            differs.is_some_and(|both| {
+                selections.insert((both, repository)) || self.required_context().previous
+            })
         };
         let tags = subject.tags.iter().enumerate();
         tags.filter(|(_, seen)| is_new(seen)).map(|(index, _)| index).take(IMAGE_TAGS_MAX).collect()
@@ -461,19 +457,19 @@ impl Run {
     fn evaluate_facts<'a>(
         &self,
         comparison: &Comparison<'_>,
-        subject: &'a Subject,
-        contexts: &'a PolicyContexts,
+        (subject, facts): (&Subject, &Facts),
+        contexts: &PolicyContexts,
         is_older: bool,
-        facts: impl Fn(&'a ImageTag) -> ImageFacts<'a>,
+        findings: impl Fn(usize) -> (&'a Sbom, &'a Matches),
     ) -> Outcome {
         let mut worst = None::<(ComparisonResult, &ImageTag)>;
         for index in self.tags_to_evaluate(subject) {
             let seen = &subject.tags[index];
-            let facts = match contexts.get(&index) {
-                Some(context) => context.with(facts(seen)),
-                None => facts(seen),
-            };
-            let compared = comparison.evaluate(&facts, self.now);
+            let name = names::of_tag(seen);
+            let (sbom, matches) = findings(index);
+            let assessment = facts.assessment(&name, sbom, matches, contexts.get(&index));
+            let compared = assessment.compare(comparison, self.now);
+
             let new = |it: &ComparisonResult| {
                 let is_incomplete = it.gap_change.as_ref().is_some_and(|it| it.gap.is_some());
                 (it.change.as_ref().map(|change| change.after), is_incomplete)

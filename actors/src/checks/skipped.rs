@@ -1,14 +1,14 @@
 //! Checks the images of an index that admission does not analyze.
 
-use crate::checks::evaluator::{Evaluator, parts};
+use crate::checks::evaluator::Evaluator;
 use crate::registries::lookup::ResolvedImage;
 use crate::runtime::fault::Fault;
 use crate::runtime::shared::blocking;
 use kedge_artifact::image::Platform;
-use kedge_model::image::{Image, ImageTag};
+use kedge_assess::{Name, UnanalyzedImage};
+use kedge_model::image::Image;
+use kedge_policy::Action;
 use kedge_policy::evaluation::PolicyFinding;
-use kedge_policy::index::unmet_rule;
-use kedge_policy::{Action, ImageName};
 
 impl Evaluator {
     /// Returns the strictest signature rule that one of `skipped` fails. `sibling` is an analyzed
@@ -25,12 +25,17 @@ impl Evaluator {
             return Ok(None);
         }
         let attestations = self.signatures.status(sibling).await?.attestations;
-        let (seen, now) = (parts(sibling, tag), self.shared.now());
+        let name = Name::of_full_tag(tag);
+        let now = self.shared.now();
         let check = move |ResolvedImage { digest, parent_digest, image_id, platform, .. }| {
-            let ImageTag { registry, repository, tag, .. } = &seen;
-            let name =
-                ImageName { registry, repository, tag, digest: &digest, image_id: Some(&image_id) };
-            Some((platform, unmet_rule(&policy, name, parent_digest, attestations.clone(), now)?))
+            let image = UnanalyzedImage {
+                name: &name,
+                digest,
+                id: image_id,
+                index: parent_digest,
+                attestations: &attestations,
+            };
+            Some((platform, image.unmet_rule(&policy, now)?))
         };
         let unmet = skipped.into_iter().filter_map(check);
         Ok(blocking(move || Ok(unmet.min_by_key(|(_, it)| it.action != Action::Stop))).await?)

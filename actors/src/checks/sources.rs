@@ -1,13 +1,15 @@
-//! Policy evaluation for sources. It is cheap, so each request computes its verdict.
+//! Evaluates sources and uploaded SBOMs, and records their verdicts under the active policy.
 
-use crate::checks::evaluator::{CompiledPolicy, Evaluator};
+use crate::checks::evaluator::{Assessed, CompiledPolicy, Evaluator, action};
+use crate::checks::names;
 use crate::runtime::fault::Fault;
-use crate::runtime::shared::blocking;
-use kedge_artifact::time::Timestamp;
-use kedge_model::source::Source;
+use kedge_model::limits::{VERDICT_STOP_BYTES_MAX, VERDICT_STOPS_MAX};
+use kedge_model::source::{self, Outcome, RecordedVerdict, Source};
+use kedge_model::verdict::{self, VerdictStatus};
 use kedge_policy::document::SourceMappingRule;
-use kedge_policy::facts::FindingHistory;
-use kedge_policy::{ImageFacts, Policy, PolicyContext, RequiredContext};
+use kedge_policy::{Action, Policy};
+use kedge_state::version;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// The verdict for a source.
@@ -22,57 +24,88 @@ pub struct SourceVerdict {
 }
 
 impl Evaluator {
-    /// Evaluates a source against a policy (default: the active one).
+    /// Evaluates a source against a policy (default: the active one). That is cheap, so no stored
+    /// verdict is reused.
     pub async fn evaluate_source(
         &self,
         source: &Source,
         policy: Option<&str>,
     ) -> Result<SourceVerdict, Fault> {
-        let applied = self.policy(&source.account, policy).await?;
-        self.evaluate_source_with(source, &applied).await
+        let policy = self.policy(&source.account, policy).await?;
+        let verdict = self.assess_source(source, &policy).await?.verdict;
+
+        Ok(SourceVerdict {
+            policy_id: policy.id,
+            policy: policy.policy,
+            mapping: verdict.source_mapping,
+            detail: verdict.evaluation,
+        })
     }
 
-    pub(super) async fn evaluate_source_with(
+    async fn assess_source(
         &self,
         source: &Source,
-        applied: &CompiledPolicy,
-    ) -> Result<SourceVerdict, Fault> {
-        let policy = Arc::clone(&applied.policy);
-        let (detail, mapping) = self
-            .with_source_facts(source, policy.required_context(), move |facts, now| {
-                kedge_policy::evaluate_source(&policy, facts, now)
-            })
-            .await?;
-        let (policy_id, policy) = (applied.id.clone(), Arc::clone(&applied.policy));
-        Ok(SourceVerdict { policy_id, policy, mapping, detail })
+        policy: &CompiledPolicy,
+    ) -> Result<Assessed, Fault> {
+        let name = names::of_source(source);
+        let facts = Arc::new(self.facts(source).await?);
+        let matched = self.matched(source, &name).await?;
+        self.assess(source, (name, source.name.to_string()), &facts, matched, policy).await
     }
 
-    /// Gathers the facts of a source, and calls `evaluate` on a blocking thread.
-    pub(super) async fn with_source_facts<T: Send + 'static>(
+    /// Evaluates a source and stores the verdict. The history gets an entry if the outcome differs.
+    pub(crate) async fn record_source_verdict(
         &self,
         source: &Source,
-        required: RequiredContext,
-        evaluate: impl FnOnce(&ImageFacts<'_>, Timestamp) -> T + Send + 'static,
-    ) -> Result<T, Fault> {
-        let mut image = source.as_image();
-        let facts = self.gather(&image).await?;
-        let now = self.shared.now();
-        let history = self.finding_history(&image, required)?;
-        let seen = image.tags.remove(0);
-        let evaluate = move || {
-            let history = history.as_ref().map(|it| it as &dyn FindingHistory);
-            let facts = source_facts(history, facts.named(&seen));
-            Ok(evaluate(&facts, now))
+        policy: &CompiledPolicy,
+    ) -> Result<VerdictStatus, Fault> {
+        let Assessed { verdict, status, generation, engine } =
+            self.assess_source(source, policy).await?;
+        let recorded = RecordedVerdict {
+            outcome: outcome(&policy.id, &verdict),
+            at: status.evaluated_at,
+            document: policy.document,
+            sbom_content: source.result.sbom_content,
+            generation,
+            engine,
         };
-        Ok(blocking(evaluate).await?)
+
+        let handle = &self.shared.handle;
+        let account = source.account.clone();
+        let id = source.id.clone();
+        if handle.read(version::level)? >= verdict::LEVEL {
+            let verdict = Box::new((recorded, status.clone()));
+            let change = verdict::Change::StoreForSource { account, id, verdict };
+            self.shared.propose(change.into()).await?;
+            return Ok(status);
+        }
+
+        let newest = handle.read(|view| kedge_state::source::verdicts(view, &account, &id, 1))?;
+        if newest.first().is_none_or(|newest| newest.outcome != recorded.outcome) {
+            let change = source::Change::RecordVerdict { account, id, verdict: Box::new(recorded) };
+            self.shared.propose(change.into()).await?;
+        }
+        Ok(status)
     }
 }
 
-/// Removes the facts that a source does not have: a file list, analyzer results and a Dockerfile.
-pub(super) fn source_facts<'a>(
-    history: Option<&'a dyn FindingHistory>,
-    facts: ImageFacts<'a>,
-) -> ImageFacts<'a> {
-    let context = PolicyContext { history, ..PolicyContext::default() };
-    ImageFacts { files: None, extras: None, dockerfile: None, context, ..facts }
+fn outcome(policy_id: &str, verdict: &kedge_assess::Verdict) -> Outcome {
+    let detail = &verdict.evaluation;
+    let with = |action: Action| detail.findings.iter().filter(move |it| it.action == action);
+    let count = |action: Action| u32::try_from(with(action).count()).unwrap_or(u32::MAX);
+
+    // Sorted, so that a change in the order of findings is not a new outcome.
+    let stops: BTreeSet<&str> = with(Action::Stop).map(|it| it.trigger_id.as_str()).collect();
+    let cut = |id: &str| id[..id.floor_char_boundary(VERDICT_STOP_BYTES_MAX)].to_owned();
+    let gaps: BTreeSet<String> = detail.not_checked().into_iter().map(|gap| gap.code).collect();
+
+    Outcome {
+        policy: policy_id.to_owned(),
+        action: action(detail.final_action),
+        is_mapped: verdict.source_mapping.is_some(),
+        stop_count: count(Action::Stop),
+        warn_count: count(Action::Warn),
+        stops: stops.into_iter().take(VERDICT_STOPS_MAX).map(cut).collect(),
+        gaps: gaps.into_iter().collect(),
+    }
 }

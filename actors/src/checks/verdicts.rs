@@ -1,12 +1,14 @@
-//! Stores and loads verdicts.
+//! Stores and loads the verdicts of images.
 //!
-//! A check or a refresh stores a verdict only if its outcome has changed, so a stored row can name
-//! inputs that are long outdated. Such a row is never trusted: a node evaluates the image again,
-//! and then remembers in memory that the outcome is *confirmed* for the newer inputs.
+//! The history gets an entry only if the outcome has changed, so an entry can name inputs that are
+//! long outdated. A gate reuses an entry only if a stored status, or an evaluation that this node
+//! remembers, has *confirmed* it for exactly the current inputs.
 
-use crate::checks::cached_facts::CachedFacts;
-use crate::checks::evaluator::{CompiledPolicy, Evaluator, Matched, Verdict, parts};
+use crate::checks::evaluator::{Evaluator, Verdict};
+use crate::checks::inputs;
 use crate::checks::memory::MemoryBudget;
+use crate::checks::names::ImageNames;
+use crate::images::results::attached::AttachedDocuments;
 use crate::images::results::result;
 use crate::limits::{CONFIRMED_VERDICTS_MAX, LARGE_VERDICT_BYTES};
 use crate::runtime::fault::Fault;
@@ -14,46 +16,49 @@ use crate::runtime::shared::{DocumentError, blocking, decompress};
 use futures::future::try_join_all;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::time::Timestamp;
+use kedge_assess::Name;
+use kedge_model::command::Command;
 use kedge_model::evaluation::Evaluation;
 use kedge_model::image::Image;
+use kedge_model::job::Job;
 use kedge_model::limits::IMAGE_TAGS_MAX;
-use kedge_model::refresh::{Change, VerdictUpdate};
+use kedge_model::refresh::{self, VerdictUpdate};
 use kedge_model::tokens::AccountName;
-use kedge_policy::Policy;
+use kedge_model::verdict::{self, VerdictStatus};
+use kedge_policy::Outcome;
 use kedge_state::evaluation::retention::{HistoryEntry, history_of};
-use kedge_state::{evaluation, policy};
+use kedge_state::{image, version};
 use quick_cache::sync::Cache;
-use std::collections::HashMap;
 use std::sync::Arc;
 
-/// A verdict whose details are not stored yet.
-pub(super) struct NewVerdict {
+/// A verdict that is not stored yet.
+pub(crate) struct NewVerdict {
     pub(super) row: Evaluation,
-    /// The compressed details.
+    /// The compressed details; empty if they are already stored.
     pub(super) packed: Vec<u8>,
+    pub(crate) status: VerdictStatus,
+    /// The stored verdict at the start of the evaluation.
+    pub(super) latest: Option<Evaluation>,
+    pub(super) analyzed_at: Option<Timestamp>,
 }
 
-/// A verdict that differs from the stored one.
-pub(crate) struct ChangedVerdict {
-    update: VerdictUpdate,
-    /// Empty if the details are already stored.
-    packed: Vec<u8>,
+impl NewVerdict {
+    fn is_changed(&self) -> bool {
+        self.latest.as_ref().is_none_or(|latest| !latest.has_same_outcome(&self.row))
+    }
+
+    fn into_update(self) -> (VerdictUpdate, VerdictStatus) {
+        let Self { row, status, latest, analyzed_at, packed: _ } = self;
+        let replaces = latest.map(|latest| latest.at);
+        (VerdictUpdate { evaluation: row, replaces, analyzed_at }, status)
+    }
 }
 
-/// The active policy and an image's latest verdicts, by tag. Read these before all other inputs, so
-/// that a verdict from newer inputs is never overwritten.
-pub(crate) struct Baseline {
-    policy: CompiledPolicy,
-    latest: HashMap<String, Evaluation>,
-    /// Earlier verdicts are stored again, even if their outcome is unchanged.
-    pub(crate) renew_before: Option<Timestamp>,
-}
+/// The account, image, tag and policy.
+type VerdictKey = (AccountName, Digest, String, String);
 
-/// Identifies a stored row by account, image, tag, policy and time.
-type RowKey = (AccountName, Digest, String, String, Timestamp);
-
-/// For a stored row, the latest evaluation that had the same outcome.
-pub(super) struct ConfirmedVerdicts(Cache<RowKey, Evaluation>);
+/// The latest evaluations on this node.
+pub(super) struct ConfirmedVerdicts(Cache<VerdictKey, (Evaluation, VerdictStatus)>);
 
 impl Default for ConfirmedVerdicts {
     fn default() -> Self {
@@ -61,94 +66,145 @@ impl Default for ConfirmedVerdicts {
     }
 }
 
-fn key(row: &Evaluation) -> RowKey {
-    (row.account.clone(), row.digest, row.tag.clone(), row.policy.clone(), row.at)
-}
-
-/// Returns true if time alone may have changed a verdict since it was computed at `then`.
-pub(super) fn has_aged(policy: &Policy, then: Timestamp, now: Timestamp) -> bool {
-    let day = |at: Timestamp| at.0.div_euclid(86_400_000);
-    policy.has_expiry_between(then, now) || (day(then) != day(now) && policy.reads_date())
+fn key(row: &Evaluation) -> VerdictKey {
+    (row.account.clone(), row.digest, row.tag.clone(), row.policy.clone())
 }
 
 impl Evaluator {
-    pub(super) async fn store_if_changed(&self, new: NewVerdict) -> Result<(), Fault> {
-        let Evaluation { account, digest, tag, policy, details, .. } = &new.row;
-        let stored = self
-            .shared
-            .handle
-            .read(|view| evaluation::latest(view, account, digest, tag, policy))?;
-        if let Some(stored) = stored.filter(|stored| stored.has_same_outcome(&new.row))
-            && self.shared.get_blob(*details).await.is_ok()
-        {
-            self.confirmed.0.insert(key(&stored), new.row);
-            return Ok(());
-        }
-        self.shared.put_blob(new.packed).await?;
-        self.record(new.row).await
+    fn stored_status(&self, row: &Evaluation) -> Result<Option<VerdictStatus>, Fault> {
+        let Evaluation { account, digest, policy, tag, .. } = row;
+        let handle = &self.shared.handle;
+        Ok(handle.read(|view| kedge_state::verdict::status(view, account, digest, policy, tag))?)
     }
 
-    pub(super) async fn store_details(&self, mut details: Vec<Vec<u8>>) -> Result<(), Fault> {
-        details.retain(|packed| !packed.is_empty());
+    /// Stores the verdict that a gate computed. Waits for a write only if the outcome has changed.
+    pub(super) async fn store_checked(&self, mut new: NewVerdict) -> Result<(), Fault> {
+        let level = self.shared.handle.read(version::level)?;
+        if new.is_changed() || self.shared.get_blob(new.row.details).await.is_err() {
+            self.shared.put_blob(std::mem::take(&mut new.packed)).await?;
+        }
+        self.confirmed.0.insert(key(&new.row), (new.row.clone(), new.status.clone()));
+
+        if level < verdict::LEVEL {
+            // The verdict of a replaced analysis would look current, because it is newer.
+            let Evaluation { account, digest, .. } = &new.row;
+            let image = self.shared.handle.read(|view| image::brief(view, account, digest))?;
+            if new.is_changed() && image.is_none_or(|it| it.analyzed_at == new.analyzed_at) {
+                self.record(new.row).await?;
+            }
+            return Ok(());
+        }
+        if new.is_changed() {
+            return self.commit(vec![new]).await;
+        }
+
+        // Nothing else renews the status of an older image, or under an inactive policy.
+        let is_current = |stored: VerdictStatus| {
+            stored.inputs == new.status.inputs && stored.is_valid_at(new.status.evaluated_at)
+        };
+        if !self.stored_status(&new.row)?.is_some_and(is_current) {
+            let shared = Arc::clone(&self.shared);
+            let change = verdict::Change::Store { verdicts: vec![new.into_update()], job: None };
+            drop(kedge_task::spawn(async move {
+                if let Err(error) = shared.propose(change.into()).await {
+                    tracing::debug!(%error, "failed to store verdict status");
+                }
+            }));
+        }
+        Ok(())
+    }
+
+    async fn record(&self, evaluation: Evaluation) -> Result<(), Fault> {
+        let action = evaluation.action;
+        self.shared.propose(Command::RecordEvaluation(Box::new(evaluation))).await?;
+        self.shared.metrics.evaluated(action.as_str());
+        Ok(())
+    }
+
+    /// Stores the details of the verdicts that get a history entry.
+    async fn store_details(&self, verdicts: &mut [NewVerdict]) -> Result<(), Fault> {
+        let changed = verdicts.iter_mut().filter(|it| it.is_changed() && !it.packed.is_empty());
+        let mut details: Vec<_> = changed.map(|it| std::mem::take(&mut it.packed)).collect();
         details.sort_unstable();
         details.dedup();
         Ok(self.shared.handle.put_blobs(details).await.map_err(DocumentError::from)?)
     }
 
-    pub(crate) async fn baseline(&self, image: &Image) -> Result<Baseline, Fault> {
-        let (Image { account, digest, .. }, handle) = (image, &self.shared.handle);
-        let id = self.policy(account, None).await?.id;
-        let mut latest = HashMap::new();
-        for tag in image.tags.iter().map(kedge_model::image::ImageTag::full_tag) {
-            let row = handle.read(|view| evaluation::latest(view, account, digest, &tag, &id))?;
-            latest.extend(row.map(|row| (tag, row)));
+    fn count(&self, verdicts: &[NewVerdict]) {
+        for verdict in verdicts.iter().filter(|verdict| verdict.is_changed()) {
+            self.shared.metrics.evaluated(verdict.row.action.as_str());
         }
-        Ok(Baseline { policy: self.policy(account, Some(&id)).await?, latest, renew_before: None })
-    }
-
-    /// Evaluates an image, and returns the verdicts that differ from the baseline.
-    pub(crate) async fn reevaluate(
-        &self,
-        image: &Image,
-        matched: Matched,
-        Baseline { policy, latest, renew_before }: Baseline,
-    ) -> Result<Vec<ChangedVerdict>, Fault> {
-        let (cache, own) = (self.shared.cache.clone(), image.clone());
-        let cached = match policy.policy.reads_files() {
-            true => None,
-            false => blocking(move || Ok(CachedFacts::read(&cache, &own, false))).await?,
-        };
-        let facts = Arc::new(self.gather_with(image, matched, cached).await?);
-        self.cache_facts(image, &facts).await?;
-        let mut changed = Vec::new();
-        for NewVerdict { row, mut packed } in self.evaluate_tags(image, &facts, &policy).await? {
-            let stored = latest.get(&row.tag);
-            if stored.is_some_and(|it| it.has_same_outcome(&row) && Some(it.at) >= renew_before) {
-                continue;
-            }
-            // A batch of large verdicts would take too much memory.
-            if packed.len() >= LARGE_VERDICT_BYTES {
-                self.shared.put_blob(std::mem::take(&mut packed)).await?;
-            }
-            let update = VerdictUpdate {
-                replaces: stored.map(|it| it.at),
-                evaluation: row,
-                analyzed_at: image.analyzed_at,
-            };
-            changed.push(ChangedVerdict { update, packed });
-        }
-        Ok(changed)
     }
 
     /// Stores the verdicts of many images, with few disk syncs.
-    pub(crate) async fn commit(&self, changed: Vec<ChangedVerdict>) -> Result<(), Fault> {
-        let (updates, details): (Vec<VerdictUpdate>, _) =
-            changed.into_iter().map(|it| (it.update, it.packed)).unzip();
-        self.store_details(details).await?;
-        let commands = updates.chunks(IMAGE_TAGS_MAX).map(|it| Change::UpdateVerdicts(it.to_vec()));
-        try_join_all(commands.map(|it| self.shared.propose(it.into())).collect::<Vec<_>>()).await?;
-        updates.iter().for_each(|it| self.shared.metrics.evaluated(it.evaluation.action.as_str()));
+    pub(crate) async fn commit(&self, mut verdicts: Vec<NewVerdict>) -> Result<(), Fault> {
+        let level = self.shared.handle.read(version::level)?;
+        if level < refresh::LEVEL {
+            // The details contain the time, so they always differ.
+            let summary = |row: &Evaluation| (row.action, row.document);
+            verdicts.retain(|it| it.latest.as_ref().map(summary) != Some(summary(&it.row)));
+        } else if level < verdict::LEVEL {
+            verdicts.retain(NewVerdict::is_changed);
+        }
+        self.store_details(&mut verdicts).await?;
+        self.count(&verdicts);
+
+        let updates: Vec<_> = verdicts.into_iter().map(NewVerdict::into_update).collect();
+        let mut commands: Vec<Command> = Vec::new();
+        for batch in updates.chunks(IMAGE_TAGS_MAX) {
+            let without_status = batch.iter().map(|(update, _)| update.clone());
+            if level >= verdict::LEVEL {
+                commands
+                    .push(verdict::Change::Store { verdicts: batch.to_vec(), job: None }.into());
+            } else if level >= refresh::LEVEL {
+                commands.push(refresh::Change::UpdateVerdicts(without_status.collect()).into());
+            } else {
+                let record = |it: VerdictUpdate| Command::RecordEvaluation(Box::new(it.evaluation));
+                commands.extend(without_status.map(record));
+            }
+        }
+
+        let proposals: Vec<_> = commands.into_iter().map(|it| self.shared.propose(it)).collect();
+        try_join_all(proposals).await?;
         Ok(())
+    }
+
+    /// Returns the command that finishes an evaluation job with its verdicts.
+    pub(super) async fn finish(
+        &self,
+        job: &Job,
+        mut verdicts: Vec<NewVerdict>,
+    ) -> Result<Command, Fault> {
+        let level = self.shared.handle.read(version::level)?;
+        if level < verdict::LEVEL {
+            // Every verdict gets a history entry, and only this node knows its status.
+            for verdict in &mut verdicts {
+                let confirmed = (verdict.row.clone(), verdict.status.clone());
+                self.confirmed.0.insert(key(&verdict.row), confirmed);
+                verdict.latest = None;
+            }
+        }
+        self.store_details(&mut verdicts).await?;
+        self.count(&verdicts);
+
+        let Job { id: job, epoch, .. } = *job;
+        if level >= verdict::LEVEL {
+            let verdicts = verdicts.into_iter().map(NewVerdict::into_update).collect();
+            return Ok(verdict::Change::Store { verdicts, job: Some((job, epoch)) }.into());
+        }
+
+        let evaluations: Vec<_> = verdicts.into_iter().map(|verdict| verdict.row).collect();
+        let finish = Command::FinishEvaluation { job, epoch, evaluations: evaluations.clone() };
+        if level >= finish.level() {
+            return Ok(finish);
+        }
+
+        // The cluster version is too old for that command. The cluster is then a single node, so no
+        // other node writes verdicts.
+        for evaluation in evaluations {
+            self.shared.propose(Command::RecordEvaluation(Box::new(evaluation))).await?;
+        }
+        Ok(Command::FinishJob { job, epoch })
     }
 
     /// Loads a stored verdict with its details.
@@ -172,6 +228,22 @@ impl Evaluator {
         Ok(Verdict { evaluation: stored.clone(), detail, policy, admitted_at: None })
     }
 
+    /// Adds the CVE IDs that a stored verdict lacks.
+    pub async fn add_cves(&self, image: &Image, verdict: &mut Verdict) -> Result<(), Fault> {
+        let results = &verdict.detail.findings;
+        if results.iter().any(|it| it.cve.is_some())
+            || results.iter().all(|it| it.advisory().is_none())
+        {
+            return Ok(());
+        }
+
+        let name = Name::of_full_tag(&verdict.evaluation.tag);
+        let sbom = self.results.sbom(image).await?;
+        let matches = self.matcher.findings(image, Some(&name), sbom).await?;
+        verdict.detail.add_cves(&matches.findings);
+        Ok(())
+    }
+
     /// Returns the verdicts up to `current`, newest first. Each has the time at which its outcome
     /// was stored, not the time at which it was last confirmed.
     pub async fn history(
@@ -193,42 +265,53 @@ impl Evaluator {
         Ok(verdicts)
     }
 
-    /// Returns the latest verdict if it was computed or confirmed with the current inputs.
+    /// Returns the latest verdict if it was computed or confirmed with the current inputs. Loads no
+    /// document of the image, which keeps admission fast.
     pub async fn current(
         &self,
         image: &Image,
         tag: &str,
         policy: &str,
     ) -> Result<Option<Evaluation>, Fault> {
-        let Image { account, digest, .. } = image;
-        let stored = self
-            .shared
-            .handle
-            .read(|view| evaluation::latest(view, account, digest, tag, policy))?;
-        let Some(stored) = stored else { return Ok(None) };
-        let confirmed = self.confirmed.0.get(&key(&stored));
-        let latest = confirmed.filter(|it| stored.has_same_outcome(it)).unwrap_or(stored);
-        Ok(self.is_current(image, &latest).await?.then_some(latest))
+        let Some(latest) = self.latest(image, tag, policy)? else { return Ok(None) };
+
+        let now = self.shared.now();
+        let exact_key = self.exact_key(image, tag, policy, now).await?;
+        let is_current =
+            |status: &VerdictStatus| status.exact_key == exact_key && status.is_valid_at(now);
+
+        if let Some((row, status)) = self.confirmed.0.get(&key(&latest))
+            && is_current(&status)
+            && latest.has_same_outcome(&row)
+        {
+            return Ok(Some(row));
+        }
+
+        // A write may have replaced both rows since the first one was read.
+        let status = self.stored_status(&latest)?.filter(|it| it.details == Some(latest.details));
+        Ok(status.filter(is_current).map(|status| Evaluation { at: status.evaluated_at, ..latest }))
     }
 
-    /// Returns true if a verdict is based on the current analysis, policy document, generation, VEX
-    /// documents and engine.
-    async fn is_current(&self, image: &Image, stored: &Evaluation) -> Result<bool, Fault> {
+    async fn exact_key(
+        &self,
+        image: &Image,
+        tag: &str,
+        policy: &str,
+        now: Timestamp,
+    ) -> Result<Digest, Fault> {
+        let name = Name::of_full_tag(tag);
+        let policy = self.policy(&image.account, Some(policy)).await?;
         let dataset = self.matcher.dataset().await?;
         let generation = dataset.as_ref().map_or("", |dataset| &dataset.manifest().generation);
-        let row =
-            self.shared.handle.read(|view| policy::get(view, &stored.account, &stored.policy))?;
-        // A reanalysis can produce the same SBOM but different analyzer results or a different
-        // Dockerfile.
-        let is_of_analysis = image.analyzed_at.is_none_or(|at| stored.at >= at);
-        let (now, policy) = (self.shared.now(), self.compiled(stored.document).await?);
-        let context = self.context_rows(image, &parts(image, &stored.tag), &[&*policy]).await?;
-        Ok(is_of_analysis
-            && !has_aged(&policy, stored.at, now)
-            && stored.sbom == result(image)?.sbom_content
-            && stored.generation == generation
-            && stored.engine == self.matcher.engine(image).await? + &context.mark()
-            && row.is_some_and(|row| row.document == stored.document))
+
+        let content = AttachedDocuments::of(&self.shared, image)?.key(result(image)?.sbom_content);
+        let lookups = self.matcher.lookups(image)?;
+        let rules = self.rules_key(&policy, dataset.as_deref(), lookups.is_required, now);
+        let analysis = inputs::analysis_key(image, content, lookups.has_succeeded);
+
+        let context = self.context_rows(image, &name, &[&policy.policy]).await?;
+        let engine = self.matcher.engine(image, Some(&name)).await? + &context.mark();
+        Ok(inputs::exact_key(&policy, (rules, analysis), generation, &engine))
     }
 
     /// Returns the current verdict, and evaluates the image if necessary.
@@ -243,5 +326,34 @@ impl Evaluator {
             Some(current) => self.load_verdict(&current, memory).await,
             None => self.evaluate(image, tag, Some(policy), true, memory).await,
         }
+    }
+
+    pub fn names(&self, image: &Image) -> Result<ImageNames, Fault> {
+        Ok(self.shared.handle.read(|view| ImageNames::with_running(view, &self.shared, image))?)
+    }
+
+    /// Returns the tag with the worst verdict, or the first of several such tags.
+    pub async fn worst_tag(
+        &self,
+        image: &Image,
+        mut tags: Vec<String>,
+        policy: &str,
+    ) -> Result<Option<String>, Fault> {
+        if tags.len() <= 1 {
+            return Ok(tags.pop());
+        }
+
+        let mut worst: Option<(Outcome, String)> = None;
+        for tag in self.tags_to_check(image, tags, policy).await? {
+            let outcome =
+                self.check(image, &tag, policy, &self.memory_budget()).await?.detail.outcome();
+            if worst.as_ref().is_none_or(|(known, _)| outcome > *known) {
+                worst = Some((outcome, tag));
+            }
+            if outcome == Outcome::Stop {
+                break;
+            }
+        }
+        Ok(worst.map(|(_, tag)| tag))
     }
 }

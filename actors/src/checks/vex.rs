@@ -4,7 +4,7 @@
 pub(crate) mod attached;
 
 use crate::checks::decisions::AssetDecisions;
-use crate::checks::{corrections, exceptions};
+use crate::checks::{corrections, exceptions, names};
 use crate::images::results::attached::AttachedDocuments;
 use crate::limits::{
     OLD_VEX_BYTES_MAX, OLD_VEX_STATEMENTS_MAX, PARSE_CPU_SECONDS, PARSE_ERROR_CHARS_MAX,
@@ -17,17 +17,17 @@ use crate::runtime::shared::{Shared, blocking, free};
 use kedge_artifact::attestation::Kind;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::vex::{StatementSource, image_products};
+use kedge_assess::{Adjustments, Name};
 use kedge_feeds::vex::{INDEX_VERSION, Index, Links};
 use kedge_matcher::MatchOptions;
+use kedge_model::asset::StoredAsset;
 use kedge_model::cluster::LARGE_VEX_LEVEL;
-use kedge_model::image::{Image, ImageTag};
-use kedge_model::limits::IMAGE_TAGS_MAX;
 use kedge_model::tokens::AccountName;
 use kedge_sbom::Predicate;
 use kedge_sbom::correct::Correction;
 use kedge_source::ChildBudget;
 use kedge_source::isolate::call::CallError;
-use kedge_state::{tag, version, vex};
+use kedge_state::{version, vex};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -44,6 +44,8 @@ pub struct Statements {
     pub mark: String,
     /// Match options for the account's images.
     pub(crate) options: MatchOptions,
+    /// See [`Adjustments::other_names`].
+    other_names: Vec<MatchOptions>,
     /// Document indexes, by document digest.
     documents: BTreeMap<Digest, Arc<Index>>,
     /// The image's documents that `mark` includes.
@@ -61,6 +63,15 @@ impl Statements {
         self.documents.get(document).map(|index| index.summary())
     }
 
+    pub(crate) fn adjustments(&self) -> Adjustments<'_> {
+        Adjustments {
+            corrections: &self.corrections,
+            options: &self.options,
+            other_names: &self.other_names,
+            waivers: self.decided.as_ref().map(|(decisions, _)| decisions as _),
+        }
+    }
+
     fn bytes(&self) -> usize {
         self.documents.values().map(|index| index.bytes().len()).sum()
     }
@@ -70,22 +81,24 @@ impl Statements {
         Self { mark, options, ..self.clone() }
     }
 
-    fn names_repositories(&self) -> bool {
+    pub(super) fn names_repositories(&self) -> bool {
         self.attached.has(Kind::Vex)
             || self.documents.values().any(|index| index.summary().names_repositories)
     }
 
-    /// Returns a copy for one image. Statements may identify the image by its index digest or by
-    /// the repositories of its tags.
-    fn with_products(&self, image: &Image, older: &[ImageTag]) -> Arc<Self> {
-        let index = Some(&image.parent_digest).filter(|index| **index != image.digest);
+    /// Returns a copy for one asset. Statements may identify an image by its index digest, or by
+    /// one of `names`.
+    fn with_products(&self, asset: &dyn StoredAsset, names: &[Name]) -> Arc<Self> {
+        let own = asset.digest();
+        let index = index_of(asset);
         let mut products: Vec<String> = index.iter().map(ToString::to_string).collect();
-        let tags = if self.names_repositories() { image.tags.as_slice() } else { &[] };
-        for ImageTag { registry, repository, tag, .. } in tags.iter().chain(older) {
-            for digest in std::iter::once(&image.digest).chain(index) {
-                products.extend(image_products(registry, repository, Some(tag), Some(digest)));
+        for Name { registry, repository, tag } in names {
+            let tag = Some(tag.as_str()).filter(|tag| !tag.is_empty());
+            for digest in std::iter::once(&own).chain(&index) {
+                products.extend(image_products(registry, repository, tag, Some(digest)));
             }
         }
+
         // Use the full digest, because a collision on a prefix could be crafted.
         let named = format!("{}\n{}", self.mark, products.join("\n"));
         let mark = Digest::of(named.as_bytes()).hex();
@@ -94,11 +107,19 @@ impl Statements {
     }
 }
 
-/// Applies the annotation [`EXTENDED_SUPPORT`] of an image.
-fn with_support(statements: Arc<Statements>, image: &Image) -> Arc<Statements> {
-    let annotation = image.annotations.iter().find(|(key, _)| key == EXTENDED_SUPPORT);
-    let setting = annotation.and_then(|(_, value)| value.to_ascii_lowercase().parse::<bool>().ok());
-    let Some(setting) = setting else { return statements };
+/// Returns the digest of the index that lists an image.
+fn index_of(asset: &dyn StoredAsset) -> Option<Digest> {
+    asset.image().map(|image| image.parent_digest).filter(|index| *index != asset.digest())
+}
+
+/// Returns the value of an image's annotation [`EXTENDED_SUPPORT`].
+pub(crate) fn extended_support(asset: &dyn StoredAsset) -> Option<bool> {
+    let (_, value) = asset.image()?.annotations.iter().find(|(key, _)| key == EXTENDED_SUPPORT)?;
+    value.to_ascii_lowercase().parse().ok()
+}
+
+fn with_support(statements: Arc<Statements>, asset: &dyn StoredAsset) -> Arc<Statements> {
+    let Some(setting) = extended_support(asset) else { return statements };
     let mark =
         Digest::of(format!("{}\n{EXTENDED_SUPPORT}={setting}", statements.mark).as_bytes()).hex();
     let options = MatchOptions { extended_support: Some(setting), ..statements.options.clone() };
@@ -155,47 +176,42 @@ pub(crate) struct VexCache {
 }
 
 impl VexCache {
-    /// Returns the current statements for an image: the account's VEX documents, exceptions and
-    /// corrections, and the image's annotations. The key includes the attached documents, but matching
-    /// also requires [`Self::load_attached`].
+    /// Returns the current statements for an asset in the repositories of `names`: the account's VEX
+    /// documents, exceptions and corrections, and the image's annotations. The key includes the
+    /// attached documents, but matching also requires [`Self::load_attached`].
     ///
     /// # Errors
     /// Fails if a document cannot be read, because results would be wrong without it.
-    pub(crate) async fn of_image(
+    pub(crate) async fn of_asset(
         &self,
         shared: &Arc<Shared>,
-        image: &Image,
+        asset: &dyn StoredAsset,
+        names: &[Name],
     ) -> Result<Arc<Statements>, Fault> {
-        let statements = with_support(self.in_documents(shared, image).await?, image);
-        corrections::corrected(
-            shared,
-            exceptions::add_to_statements(shared, statements, image)?,
-            &image.account,
-        )
-    }
-
-    async fn in_documents(
-        &self,
-        shared: &Arc<Shared>,
-        image: &Image,
-    ) -> Result<Arc<Statements>, Fault> {
-        let mut all = self.of(shared, &image.account).await?;
-        let attached = AttachedDocuments::of(shared, image)?;
+        let mut base = self.of(shared, asset.account()).await?;
+        let attached = AttachedDocuments::of(shared, asset)?;
         if !attached.is_empty() {
-            let mark = attached.key(Digest::of(all.mark.as_bytes())).hex();
-            all = Arc::new(Statements { mark, attached, ..Statements::clone(&all) });
+            let mark = attached.key(Digest::of(base.mark.as_bytes())).hex();
+            base = Arc::new(Statements { mark, attached, ..Statements::clone(&base) });
         }
-        if !all.names_repositories() {
-            let may_name_index = !all.documents.is_empty() && image.parent_digest != image.digest;
-            return Ok(if may_name_index { all.with_products(image, &[]) } else { all });
+
+        let nameless = Name::default();
+        let first = in_repository(shared, &base, asset, names.first().unwrap_or(&nameless))?;
+        let mut marks = vec![first.mark.clone()];
+        let mut other_names = Vec::new();
+        for name in names.iter().skip(1) {
+            let other = in_repository(shared, &base, asset, name)?;
+            if !marks.contains(&other.mark) {
+                marks.push(other.mark.clone());
+                other_names.push(other.options.clone());
+            }
         }
-        // An image from a list has only the tags in its own row. It can have older tags only if
-        // that row is full.
-        let older = match image.tags.len() == IMAGE_TAGS_MAX {
-            true => shared.handle.read(|view| tag::older_tags(view, image))?,
-            false => Vec::new(),
-        };
-        Ok(all.with_products(image, &older))
+        if other_names.is_empty() {
+            return Ok(first);
+        }
+
+        let mark = Digest::of(marks.join("\n").as_bytes()).hex();
+        Ok(Arc::new(Statements { mark, other_names, ..Statements::clone(&first) }))
     }
 
     /// Returns the current statements in an account's documents.
@@ -327,6 +343,32 @@ impl VexCache {
         let document = shared.put_blob(bytes).await.map_err(Fault::from)?;
         Ok((document, summary))
     }
+}
+
+/// Adds the inputs that depend on the asset, or on the repository of `name`, to the documents.
+fn in_repository(
+    shared: &Shared,
+    documents: &Arc<Statements>,
+    asset: &dyn StoredAsset,
+    name: &Name,
+) -> Result<Arc<Statements>, Fault> {
+    let statements = if documents.names_repositories() {
+        // A statement about any of these tags applies, because each has pointed to the image.
+        let mut own = shared.handle.read(|view| names::all(view, asset))?;
+        own.retain(|it| it.registry == name.registry && it.repository == name.repository);
+        if own.is_empty() && !name.repository.is_empty() {
+            own.push(Name { tag: String::new(), ..name.clone() });
+        }
+        documents.with_products(asset, &own)
+    } else if !documents.documents.is_empty() && index_of(asset).is_some() {
+        documents.with_products(asset, &[])
+    } else {
+        Arc::clone(documents)
+    };
+
+    let statements = with_support(statements, asset);
+    let statements = exceptions::add_to_statements(shared, statements, asset, name)?;
+    corrections::corrected(shared, statements, asset.account())
 }
 
 /// Indexes a document, or the documents in a file of attestations.

@@ -6,12 +6,11 @@ use super::indexer::Indexer;
 use super::lookup;
 use super::row::Row;
 use super::vulnerable::{RowMatches, Source, find};
-use crate::feeds::refresh::is_same;
+use crate::feeds::refresh::difference;
 use crate::runtime::fault::Fault;
 use kedge_artifact::digest::Digest;
 use kedge_estate::Numbers;
 use kedge_feeds::dataset::Dataset;
-use kedge_policy::EpssConditions;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -41,7 +40,6 @@ impl Estate {
         before: Arc<Dataset>,
         after: Arc<Dataset>,
         names: BTreeSet<String>,
-        epss: Arc<EpssConditions>,
     ) -> Result<AffectedDocuments, Fault> {
         let keeper = Arc::clone(&self.indexer);
         let compare = move || {
@@ -49,7 +47,7 @@ impl Estate {
             let names: Vec<&str> = names.iter().map(String::as_str).collect();
             for names in names.chunks(NAMES_AT_A_TIME) {
                 let rows = lookup::rows_about(&keeper.index, names)?;
-                numbers |= changed(rows, &before, &after, &epss);
+                numbers |= changed(rows, &before, &after);
             }
             Ok(AffectedDocuments { keeper, numbers, known })
         };
@@ -58,18 +56,13 @@ impl Estate {
 }
 
 /// Returns the documents of the rows whose findings changed or may be incomplete.
-fn changed(
-    rows: Vec<(Row, Numbers)>,
-    before: &Dataset,
-    after: &Dataset,
-    epss: &EpssConditions,
-) -> Numbers {
+fn changed(rows: Vec<(Row, Numbers)>, before: &Dataset, after: &Dataset) -> Numbers {
     let (rows, numbers): (Vec<Row>, Vec<Numbers>) = rows.into_iter().unzip();
     let find = |data| find(&rows, &Source { data, subject: None });
     let (was, is) = (find(before), find(after));
     let pairs = was.into_iter().zip(is).zip(numbers);
     let is_changed = |was: &RowMatches, is: &RowMatches| {
-        !(was.is_complete && is.is_complete && is_same(&was.findings, &is.findings, epss))
+        !(was.is_complete && is.is_complete && difference(&was.findings, &is.findings).is_none())
     };
     let changed = pairs.filter(|((was, is), _)| is_changed(was, is)).map(|(_, numbers)| numbers);
     changed.fold(Numbers::new(), |all, numbers| all | numbers)

@@ -1,13 +1,17 @@
 //! The attributes by which image lists are filtered and sorted.
 
+use super::stored_verdict::{self, StoredVerdict};
+use crate::checks::names::{ImageNames, Names};
 use crate::images::results::attached::AttachedDocuments;
+use crate::runtime::shared::Shared;
+use crate::signatures::coverage;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::time::Timestamp;
 use kedge_model::evaluation::Action;
-use kedge_model::image::{AnalysisState, Image, ImageTag};
-use kedge_model::limits::IMAGE_TAGS_MAX;
+use kedge_model::image::{AnalysisState, Image};
+use kedge_policy::Outcome;
 use kedge_state::row::StateError;
-use kedge_state::{evaluation, listing, signature, tag};
+use kedge_state::signature;
 use kedge_storage::kv::View;
 
 /// An image's attributes for filtering and sorting.
@@ -16,21 +20,26 @@ pub(super) struct Facts {
     pub(super) digest: Digest,
     pub(super) created_at: Timestamp,
     pub(super) analysis: AnalysisState,
-    /// The latest verdict of the account's active policy, for the newest tag that has one.
+    /// The worst verdict of the account's active policy under a current tag. `None` if it is
+    /// incomplete.
     pub(super) verdict: Option<Action>,
-    /// The verdict under a former tag, if no tag points to the image.
-    pub(super) former_verdict: Option<Action>,
+    /// The verdicts under all names, sorted by name.
+    pub(super) verdicts: Vec<StoredVerdict>,
     /// For example `debian:12`; empty if no distribution was detected.
     pub(super) distro: String,
     /// Tags that point to the image, as `registry/repository:tag`, newest first.
     pub(super) tags: Vec<String>,
     /// Tags that previously pointed to the image, in the same format.
     pub(super) old_tags: Vec<String>,
+    /// The old tags under which the image still runs.
+    pub(super) running_tags: Vec<String>,
     pub(super) annotations: Vec<(String, String)>,
     /// The key of the image's packages in the index; `None` before analysis.
     pub(super) content: Option<Digest>,
     /// Whether the image has attached documents that depend on the account's signers.
     pub(super) has_documents: bool,
+    /// Whether a lookup of its attachments has ever succeeded.
+    pub(super) is_looked_up: bool,
 }
 
 /// Selects images. All conditions that are set must match.
@@ -56,31 +65,20 @@ pub struct ImageFilter {
 
 impl Facts {
     /// Reads the attributes, including those stored outside the image's row.
-    pub(super) fn read(view: &dyn View, image: &Image, policy: &str) -> Result<Self, StateError> {
-        let names = |listed: Vec<listing::ListedImage>| -> Vec<ImageTag> {
-            listed.into_iter().flat_map(|image| image.tags).collect()
+    pub(super) fn read(
+        view: &dyn View,
+        shared: &Shared,
+        image: &Image,
+        policy: &str,
+    ) -> Result<Self, StateError> {
+        let names = ImageNames::with_running(view, shared, image)?;
+        let verdicts = StoredVerdict::of_image(view, image, names.as_names(), policy)?;
+        let listed = stored_verdict::listed(&verdicts, names.as_names());
+        let is_conclusive = |verdict: &&StoredVerdict| {
+            !names.current.is_empty() && verdict.outcome(false) != Outcome::Incomplete
         };
-        let current = names(listing::with_current_tags(view, vec![image.clone()])?);
-        let count = image.tags.len() as u64 + tag::older_tag_count(view, image)?;
-        let all = match count == current.len() as u64 {
-            true => current.clone(),
-            false => names(listing::with_tags(view, vec![image.clone()])?),
-        };
-        // `current` has the same order as `all`, without the tags that point elsewhere.
-        let mut current = current.into_iter().peekable();
-        let points = |seen: &ImageTag| current.next_if(|tag| tag.is_same_tag(seen)).is_some();
-        let (tags, old_tags): (Vec<ImageTag>, Vec<ImageTag>) = all.into_iter().partition(points);
-        let [tags, old_tags] = [tags, old_tags]
-            .map(|tags| tags.iter().map(ImageTag::full_tag).collect::<Vec<String>>());
-        // A tag that is added to an analyzed image has no verdict until the next evaluation.
-        let latest = |tag: &String| {
-            evaluation::latest(view, &image.account, &image.digest, tag, policy).transpose()
-        };
-        let verdict = tags.iter().take(IMAGE_TAGS_MAX).find_map(latest).transpose()?;
-        let former = old_tags.first().filter(|_| tags.is_empty()).and_then(latest).transpose()?;
-        // In earlier cluster versions, such a verdict does not follow changes to the policy.
-        let is_maintained =
-            former.is_some() && kedge_state::version::level(view)? >= kedge_model::refresh::LEVEL;
+        let verdict = listed.filter(is_conclusive).map(|verdict| verdict.action);
+
         let distro = image.result.as_ref().map(|result| {
             let version = Some(result.distro_version.as_str()).filter(|text| !text.is_empty());
             version.map_or_else(|| result.distro.clone(), |v| format!("{}:{v}", result.distro))
@@ -95,14 +93,16 @@ impl Facts {
             digest: image.digest,
             created_at: image.created_at,
             analysis: image.analysis,
-            verdict: verdict.map(|evaluation| evaluation.action),
-            former_verdict: former.filter(|_| is_maintained).map(|evaluation| evaluation.action),
+            verdict,
+            verdicts,
             distro: distro.unwrap_or_default(),
-            tags,
-            old_tags,
+            tags: names.current,
+            old_tags: names.former,
+            running_tags: names.running,
             annotations: image.annotations.clone(),
             content: image.result.as_ref().map(|result| attached.key(result.sbom_content)),
             has_documents,
+            is_looked_up: coverage::has_succeeded(view, image)?,
         })
     }
 
@@ -111,9 +111,12 @@ impl Facts {
         !self.tags.is_empty()
     }
 
-    /// Returns the image's first current tag, or else its first former tag.
+    pub(super) fn names(&self) -> Names<'_> {
+        Names { current: &self.tags, former: &self.old_tags, running: &self.running_tags }
+    }
+
     pub(super) fn name(&self) -> &str {
-        self.tags.first().or(self.old_tags.first()).map_or("", String::as_str)
+        self.names().display().unwrap_or_default()
     }
 }
 

@@ -16,8 +16,8 @@ use crate::runtime::shared::{Shared, blocking};
 use futures::StreamExt;
 use kedge_artifact::digest::Digest;
 use kedge_estate::{Index, Numbers};
+use kedge_model::asset::StoredAsset;
 use kedge_model::event::Event;
-use kedge_model::image::Image;
 use kedge_model::tokens::AccountName;
 use kedge_state::row::StateError;
 use kedge_state::{image, policy, signature};
@@ -121,6 +121,8 @@ impl Indexer {
     pub(super) fn refresh(&self) -> Result<(), StateError> {
         let mut pending = self.pending.lock();
         pending.take();
+        pending.changed.extend(self.shared.running.take_changed());
+
         // A change of the signers has no event.
         for (account, images) in self.inventory.read().documented() {
             let revision = self.shared.handle.read(|view| signature::revision(view, account))?;
@@ -166,7 +168,7 @@ impl Indexer {
                 return Ok(None);
             };
             let policy = active_policy(view, account)?;
-            let facts = Facts::read(view, &image, &policy)?;
+            let facts = Facts::read(view, &self.shared, &image, &policy)?;
             Ok::<_, StateError>(Some((image, facts)))
         };
         let image = self.shared.handle.read(read)?;
@@ -192,7 +194,8 @@ impl Indexer {
                     inventory.set_policy(&image.account, active.clone());
                     policy = (Some(image.account.clone()), active);
                 }
-                let facts = self.shared.handle.read(|v| Facts::read(v, image, &policy.1))?;
+                let facts =
+                    self.shared.handle.read(|v| Facts::read(v, &self.shared, image, &policy.1))?;
                 inventory.put(image, &facts, &self.index);
             }
             let Some(last) = images.into_iter().last() else { return Ok(inventory) };
@@ -296,13 +299,13 @@ impl Indexer {
     }
 
     /// Adds the SBOM of an analyzed image or a source. Returns false if it cannot be read.
-    pub(super) async fn add_sbom(self: &Arc<Self>, image: &Image) -> Result<bool, Fault> {
+    pub(super) async fn add_sbom(self: &Arc<Self>, image: &dyn StoredAsset) -> Result<bool, Fault> {
         let attached = AttachedDocuments::of(&self.shared, image)?;
         let content = attached.key(crate::images::results::result(image)?.sbom_content);
         let sbom = match self.results.sbom_with(image, &attached).await {
             Ok(sbom) => sbom,
             Err(error) => {
-                tracing::warn!(image = %image.digest, %error, "failed to index image");
+                tracing::warn!(image = %image.digest(), %error, "failed to index image");
                 return Ok(false);
             }
         };
@@ -345,7 +348,7 @@ impl Indexer {
 }
 
 /// Returns the ID of the account's active policy; empty if there is none.
-fn active_policy(view: &dyn View, account: &AccountName) -> Result<String, StateError> {
+pub(super) fn active_policy(view: &dyn View, account: &AccountName) -> Result<String, StateError> {
     Ok(policy::active(view, account)?.map(|policy| policy.id).unwrap_or_default())
 }
 

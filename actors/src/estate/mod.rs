@@ -25,18 +25,19 @@ mod pattern;
 mod row;
 mod scopes;
 mod sources;
+mod stored_verdict;
 mod subjects;
 mod summary;
 mod vulnerable;
 
 pub(crate) use affected::AffectedDocuments;
-pub use covered::OutdatedImages;
 pub use facts::ImageFilter;
 pub(crate) use finding_list::{Hit, ImageHits};
 pub use inventory::IndexCoverage;
 pub use lists::{ImageCursor as ImagePlace, Order};
 pub use packages::{DistinctPackage, PackageCursor as PackagePlace, PackageFilter, PackageScope};
 pub use sources::SourceMatches;
+pub use stored_verdict::StoredVerdict;
 pub(crate) use subjects::ReportImage;
 pub use summary::Summary;
 
@@ -46,6 +47,7 @@ use crate::images::results::Results;
 use crate::limits::INDEX_WAIT_TIMEOUT;
 use crate::runtime::fault::Fault;
 use crate::runtime::shared::{Shared, blocking};
+use crate::runtime::steady_clock::SteadyClock;
 use crate::runtime::task::AbortOnDrop;
 use indexer::Indexer;
 use kedge_artifact::digest::Digest;
@@ -136,6 +138,7 @@ pub struct Estate {
     indexer: Arc<Indexer>,
     caches: finding_list::Caches,
     current: summary::CurrentAssets,
+    clock: parking_lot::Mutex<SteadyClock>,
     _listener: AbortOnDrop<()>,
 }
 
@@ -164,8 +167,8 @@ impl Estate {
     ) -> Self {
         let indexer = Arc::new(Indexer::new(shared, Arc::clone(&results), index));
         let _listener = AbortOnDrop(kedge_task::spawn(indexer::listen(Arc::clone(&indexer))));
-        let (caches, current) = Default::default();
-        Self { results, matcher, indexer, caches, current, _listener }
+        let (caches, current, clock) = Default::default();
+        Self { results, matcher, indexer, caches, current, clock, _listener }
     }
 
     /// Indexes new images and writes the index to disk. Returns the number of images added.
@@ -417,7 +420,7 @@ impl Estate {
         include_suppressed: bool,
     ) -> Result<Vec<Occurrence>, Fault> {
         let sbom = self.results.sbom(image).await?;
-        let matches = self.matcher.of_image(image, sbom).await?;
+        let matches = self.matcher.findings(image, None, sbom).await?;
         let found = matches.findings.iter().filter(|finding| is_wanted(finding)).cloned();
         let mut found: Vec<Occurrence> = found.map(Occurrence::open).collect();
         let suppressed = matches.suppressed.iter().filter(|it| {

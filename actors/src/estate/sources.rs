@@ -6,6 +6,7 @@ use super::off_thread;
 use crate::runtime::fault::Fault;
 use kedge_artifact::digest::Digest;
 use kedge_estate::Numbers;
+use kedge_model::asset::StoredAsset;
 use kedge_model::source::Source;
 use kedge_model::tokens::AccountName;
 use kedge_state::row::StateError;
@@ -56,13 +57,13 @@ impl Indexer {
         let (handle, account) = (self.shared.handle.clone(), account.clone());
         let mut all =
             off_thread(move || Ok(handle.read(|view| source::list(view, &account))?)).await?;
-        all.retain(|source| among.is_none_or(|among| among.contains(&source.as_image().digest)));
+        all.retain(|source| among.is_none_or(|among| among.contains(&source.digest())));
         all.sort_by_key(|source| Reverse(source.last_updated));
         let mut indexed = IndexedSources::default();
         for source in all {
             let number = || self.index.number(source.result.sbom_content.as_bytes());
             if number().is_none() && Instant::now() < until {
-                self.add_sbom(&source.as_image()).await?;
+                self.add_sbom(&source).await?;
             }
             match number() {
                 Some(number) => {

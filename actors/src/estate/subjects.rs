@@ -2,9 +2,11 @@
 
 use super::finding_list::AssetFilter;
 use super::{Estate, ImageFilter, Order, PackageFilter, off_thread};
+use crate::checks::names::Names;
 use crate::runtime::fault::Fault;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::time::Timestamp;
+use kedge_model::asset::StoredAsset;
 use kedge_model::evaluation::Action;
 use kedge_model::image::{AnalysisResult, AnalysisState, Image, ImageTag};
 use kedge_model::source::Source;
@@ -61,7 +63,7 @@ impl ReportImage {
     /// The verdict is left unknown, because the verdicts of sources are not stored.
     pub(crate) fn of_source(source: Source) -> Self {
         Self {
-            digest: source.as_image().digest,
+            digest: source.digest(),
             content: Some(source.result.sbom_content),
             tags: vec![source.name.to_string()],
             distro: distro(&source.result),
@@ -78,9 +80,10 @@ impl ReportImage {
         self.source.as_ref().map_or_else(|| self.digest.to_string(), |source| source.id.clone())
     }
 
-    /// Returns the first tag, or the digest.
+    /// Returns the displayed name, or the digest.
     pub(crate) fn name(&self) -> String {
-        self.tags.first().cloned().unwrap_or_else(|| self.digest.to_string())
+        let name = Names { current: &self.tags, ..Names::default() }.display();
+        name.map_or_else(|| self.digest.to_string(), str::to_owned)
     }
 }
 

@@ -4,6 +4,7 @@
 use super::VulnerabilitySelector;
 use super::lookup::{self, RowFilter};
 use super::row::{Row, System};
+use crate::checks::matcher::ensure_readable;
 use crate::runtime::fault::Fault;
 use kedge_artifact::advisory::{
     Advisory, AdvisorySource, Candidate, EndOfLife, Epss, Kev, Scope, SourceError, Vulnerability,
@@ -15,9 +16,10 @@ use kedge_artifact::package::{Package, PackageDetails, PackageId, PackageKind};
 use kedge_artifact::problem::Problem;
 use kedge_artifact::sbom::{Generator, SBOM_SCHEMA, Sbom, Target, TargetKind};
 use kedge_artifact::time::Timestamp;
+use kedge_assess::{Adjustments, Finder};
 use kedge_estate::{Index, Numbers};
 use kedge_feeds::dataset::{Dataset, DatasetError};
-use kedge_matcher::{AdvisoryCache, MatchOptions, Matching};
+use kedge_matcher::{AdvisoryCache, MatchOptions};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -116,7 +118,17 @@ pub(super) fn rows(
     let names = subject.packages.iter().map(String::as_str);
     let (rows, numbers): (Vec<Row>, Vec<Numbers>) =
         lookup::rows(index, names, &RowFilter::ALL)?.into_iter().unzip();
-    let mut found: Vec<(Finding, Numbers)> = find(&rows, &Source { data, subject: Some(subject) })
+
+    let mut readable = Ok(());
+    let mut on_problem = |_: &System, problem: &Problem| {
+        if readable.is_ok() {
+            readable = ensure_readable([problem]);
+        }
+    };
+    let all = find_with_problems(&rows, &Source { data, subject: Some(subject) }, &mut on_problem);
+    readable?;
+
+    let mut found: Vec<(Finding, Numbers)> = all
         .into_iter()
         .zip(numbers)
         .flat_map(|(found, numbers)| found.findings.into_iter().map(move |f| (f, numbers.clone())))
@@ -157,7 +169,8 @@ pub(super) fn find_with_problems(
         let sbom = sbom(system, numbers.iter().map(|number| (*number, &rows[*number])));
         let extended_support = system.has_extended_support.then_some(true);
         let options = MatchOptions { extended_support, ..MatchOptions::default() };
-        let matches = Matching { sbom: &sbom, source, options: &options, cache: &row_cache }.find();
+        let matches =
+            Finder { feeds: source, cache: &row_cache }.find(&sbom, Adjustments::from(&options));
         if matches.problems.iter().any(|problem| GAPS.contains(&problem.code.as_str())) {
             // Split the batch and retry. Many packages together can exceed a limit that a single
             // image would not, and unreadable data affects only the packages that need it.

@@ -65,6 +65,11 @@ async fn open_blob<T: Send + 'static>(
 }
 
 impl OpenSegments {
+    /// Makes the next generation open its own files.
+    pub(crate) fn clear(&self) {
+        self.0.lock().clear();
+    }
+
     /// Opens the generation with this blob.
     pub(crate) async fn open(&self, shared: &Shared, blob: Digest) -> Result<Dataset, Fault> {
         let manifest = match open_blob(shared, blob, open_root).await? {

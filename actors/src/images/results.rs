@@ -17,6 +17,7 @@ use kedge_artifact::sbom::Sbom;
 use kedge_layers::lineage::{self, StatedBase};
 use kedge_layers::manifest::ImageConfig;
 use kedge_layers::{dockerfile, manifest};
+use kedge_model::asset::StoredAsset;
 use kedge_model::image::{AnalysisResult, Image};
 use kedge_sbom::native;
 use quick_cache::sync::Cache;
@@ -62,39 +63,42 @@ impl Results {
     }
 
     /// Returns [`Self::sbom`] in the native format.
-    pub async fn sbom_bytes(&self, image: &Image) -> Result<Vec<u8>, Fault> {
-        if self.has_attached_sbom(image)? {
-            let sbom = self.sbom(image).await?;
+    pub async fn sbom_bytes(&self, asset: &dyn StoredAsset) -> Result<Vec<u8>, Fault> {
+        if self.has_attached_sbom(asset)? {
+            let sbom = self.sbom(asset).await?;
             return Ok(blocking(move || Ok(native::to_bytes(&sbom))).await?);
         }
-        Ok(self.shared.get_document(result(image)?.sbom).await?)
+        Ok(self.shared.get_document(result(asset)?.sbom).await?)
     }
 
     /// Returns true if the counts in the image's row may lack packages and gaps of [`Self::sbom`].
-    pub fn has_attached_sbom(&self, image: &Image) -> Result<bool, Fault> {
-        Ok(AttachedDocuments::of(&self.shared, image)?.has(Kind::Sbom))
+    pub fn has_attached_sbom(&self, asset: &dyn StoredAsset) -> Result<bool, Fault> {
+        Ok(AttachedDocuments::of(&self.shared, asset)?.has(Kind::Sbom))
     }
 
     /// Returns the image's SBOM, with the packages that verified, attached SBOMs add.
-    pub fn sbom<'a>(&'a self, image: &'a Image) -> BoxFuture<'a, Result<Arc<Sbom>, Fault>> {
+    pub fn sbom<'a>(
+        &'a self,
+        asset: &'a dyn StoredAsset,
+    ) -> BoxFuture<'a, Result<Arc<Sbom>, Fault>> {
         Box::pin(async move {
-            self.sbom_with(image, &AttachedDocuments::of(&self.shared, image)?).await
+            self.sbom_with(asset, &AttachedDocuments::of(&self.shared, asset)?).await
         })
     }
 
     /// Like [`Self::sbom`], for callers that derive a key from the same `documents`.
     pub(crate) fn sbom_with<'a>(
         &'a self,
-        image: &'a Image,
+        asset: &'a dyn StoredAsset,
         documents: &'a AttachedDocuments,
     ) -> BoxFuture<'a, Result<Arc<Sbom>, Fault>> {
         Box::pin(async move {
             let mut sbom = match documents.has(Kind::Sbom) {
-                true => self.merged_sbom(image, documents).await?,
-                false => self.stored_sbom(image).await?,
+                true => self.merged_sbom(asset, documents).await?,
+                false => self.stored_sbom(asset).await?,
             };
             // Earlier releases did not record a gap for an import without packages.
-            if is_empty_import(result(image)?) {
+            if is_empty_import(result(asset)?) {
                 kedge_sbom::flag_if_empty(Arc::make_mut(&mut sbom));
             }
             Ok(sbom)
@@ -103,21 +107,21 @@ impl Results {
 
     async fn merged_sbom(
         &self,
-        image: &Image,
+        asset: &dyn StoredAsset,
         documents: &AttachedDocuments,
     ) -> Result<Arc<Sbom>, Fault> {
-        let key = documents.key(result(image)?.sbom);
+        let key = documents.key(result(asset)?.sbom);
         if let Some(known) = self.recent.get(&key) {
             return Ok(known);
         }
         let _permit = self.merging.acquire().await;
-        let sbom = documents.merge(&self.shared, self.stored_sbom(image).await?).await?;
+        let sbom = documents.merge(&self.shared, self.stored_sbom(asset).await?).await?;
         self.keep(key, &sbom);
         Ok(sbom)
     }
 
-    async fn stored_sbom(&self, image: &Image) -> Result<Arc<Sbom>, Fault> {
-        let blob = result(image)?.sbom;
+    async fn stored_sbom(&self, asset: &dyn StoredAsset) -> Result<Arc<Sbom>, Fault> {
+        let blob = result(asset)?.sbom;
         if let Some(known) = self.recent.get(&blob) {
             return Ok(known);
         }
@@ -127,7 +131,7 @@ impl Results {
             Fault::permanent(
                 "document_unreadable",
                 500,
-                format!("failed to parse the SBOM of {}: {error}", image.digest),
+                format!("failed to parse the SBOM of {}: {error}", asset.digest()),
             )
         })?);
         self.keep(blob, &sbom);
@@ -206,9 +210,9 @@ impl Results {
 
 /// Returns an image's analysis result. Anchore's contract fixes the error text: clients match the
 /// words after `analysis_status:`.
-pub fn result(image: &Image) -> Result<&AnalysisResult, Fault> {
-    image.result.as_ref().ok_or_else(|| {
-        let state = image.analysis.as_str();
+pub fn result(asset: &dyn StoredAsset) -> Result<&AnalysisResult, Fault> {
+    asset.result().ok_or_else(|| {
+        let state = asset.image().map_or("", |image| image.analysis.as_str());
         let text = format!("image is not analyzed - analysis_status: {state}");
         Fault::permanent("image_not_analyzed", 404, text)
     })

@@ -2,13 +2,15 @@
 
 use super::running::Running;
 use crate::checks::alerts::Reasons;
+use crate::checks::names::ImageNames;
 use crate::runtime::fault::Fault;
 use crate::services::Services;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::finding::Finding;
 use kedge_artifact::reference::Reference;
+use kedge_assess::Name;
 use kedge_model::evaluation::Action;
-use kedge_model::image::{Image, ImageTag};
+use kedge_model::image::Image;
 use kedge_model::notification::{Delivery, Resource, Topic};
 use kedge_notify::asset::{AssetDetails, AssetFinding, AssetLookup, IMAGE_DIGEST, IMAGE_TAG};
 use kedge_notify::limits::{ASSET_LOOKUP_TIMEOUT, ASSET_PLANS_MAX};
@@ -67,7 +69,8 @@ async fn describe(
         return Ok(());
     };
     if resource.id == image.digest.to_string() {
-        details.name = image.tags.first().map(ImageTag::full_tag);
+        let names = shared.handle.read(|view| ImageNames::read(view, &image))?;
+        details.name = names.as_names().display().map(str::to_owned);
     }
     let is_verdict = VERDICT_EVENTS.contains(&topic.event.as_str());
     if !is_verdict && topic.vulnerabilities.is_empty() {
@@ -79,11 +82,12 @@ async fn describe(
     };
     details.failed_rules = reasons.iter().flat_map(|reasons| reasons.triggers()).collect();
     if !is_verdict || reasons.is_some() {
+        let name = (topic.resource_kind == IMAGE_TAG).then(|| Name::of_full_tag(&resource.id));
         let sbom = services.results.sbom(&image).await?;
-        let matches = services.matcher.of_image(&image, sbom).await?;
+        let matches = services.matcher.findings(&image, name.as_ref(), sbom).await?;
         let is_reported = |finding: &&Finding| match &reasons {
             Some(reasons) => reasons.includes(finding),
-            None => topic.vulnerabilities.iter().any(|it| it.id == *shown_id(finding)),
+            None => topic.vulnerabilities.iter().any(|it| it.id == *finding.display_id()),
         };
         details.findings = ranked(matches.findings.iter().filter(is_reported).collect());
     }
@@ -130,18 +134,13 @@ async fn failure_reasons(
     }
 }
 
-/// Returns the ID under which events report a finding.
-fn shown_id(finding: &Finding) -> &String {
-    finding.cves.first().unwrap_or(&finding.vulnerability)
-}
-
 /// Returns each finding once, however many copies of the package exist, most urgent first.
 fn ranked(mut findings: Vec<&Finding>) -> Vec<AssetFinding> {
     findings.sort_by_key(|it| Reverse((it.kev.is_some() || it.is_malware(), it.severity)));
     let mut seen = HashSet::new();
-    findings.retain(|&it| seen.insert((shown_id(it), &it.package_name, &it.package_version)));
+    findings.retain(|&it| seen.insert((it.display_id(), &it.package_name, &it.package_version)));
     let convert = |finding: &Finding| AssetFinding {
-        id: shown_id(finding).clone(),
+        id: finding.display_id().clone(),
         severity: finding.severity.as_str().to_owned(),
         known_exploited: finding.kev.is_some(),
         package: finding.package_name.clone(),

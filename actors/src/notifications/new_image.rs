@@ -58,10 +58,10 @@ async fn exploited(
     image: &Image,
 ) -> Result<Vec<VulnerabilityFact>, Fault> {
     let sbom = results.sbom(image).await?;
-    let matches = matcher.of_image(image, sbom).await?;
+    let matches = matcher.findings(image, None, sbom).await?;
     let mut facts: Vec<VulnerabilityFact> = Vec::new();
     for finding in matches.findings.iter().filter(|finding| finding.kev.is_some()) {
-        let id = finding.cves.first().unwrap_or(&finding.vulnerability);
+        let id = finding.display_id();
         let has_fix = finding.fix.state == FixState::Fixed;
         if let Some(known) = facts.iter_mut().find(|fact| fact.id == *id) {
             known.has_fix |= has_fix;

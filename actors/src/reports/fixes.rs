@@ -10,6 +10,7 @@ use crate::runtime::shared::Shared;
 use kedge_artifact::advisory::SeverityRank;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::time::Timestamp;
+use kedge_model::asset::StoredAsset;
 use kedge_model::image::Tag;
 use kedge_model::source::Source;
 use kedge_report::Cell;
@@ -151,14 +152,14 @@ fn source_histories(current: &[&Source], all: &[Source]) -> Vec<(String, Vec<Tag
     let ids: BTreeSet<&String> = current.iter().map(|source| &source.id).collect();
     let mut older: BTreeMap<_, Vec<TagImage>> = BTreeMap::new();
     for source in all.iter().filter(|source| !ids.contains(&source.id)) {
-        older.entry(line(source)).or_default().push((source.created_at, source.as_image().digest));
+        older.entry(line(source)).or_default().push((source.created_at, source.digest()));
     }
     let mut histories = Vec::new();
     for source in current {
         let mut uploads = older.get(&line(source)).cloned().unwrap_or_default();
         uploads.retain(|(at, _)| *at <= source.created_at);
         uploads.sort_by_key(|(at, _)| *at);
-        uploads.push((source.created_at, source.as_image().digest));
+        uploads.push((source.created_at, source.digest()));
         histories.push((source.name.to_string(), uploads));
     }
     histories

@@ -7,6 +7,7 @@ use crate::estate::finding_list::AssetFilter;
 use crate::runtime::fault::Fault;
 use kedge_artifact::digest::Digest;
 use kedge_model::evaluation::Action;
+use kedge_policy::Outcome;
 use kedge_state::policy;
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -72,12 +73,15 @@ impl Reports {
             && self.shared.handle.read(|view| policy::active(view, &order.account))?.is_some();
         let mut all = Vec::with_capacity(sources.len());
         for source in sources {
-            let verdict = match needs_verdict {
-                true => self.source_verdict(&source).await.ok(),
-                false => None,
-            };
+            let mut verdict = None;
+            let mut has_failed = false;
+            if needs_verdict {
+                let result = self.source_verdict(&source).await;
+                has_failed = result.is_err();
+                verdict = result.ok().flatten();
+            }
+
             // A source whose evaluation failed may have the requested verdict.
-            let has_failed = needs_verdict && verdict.is_none();
             if filter.verdict.is_none() || filter.verdict == verdict || has_failed {
                 all.push(Arc::new(ReportImage { verdict, ..ReportImage::of_source(source) }));
             }
@@ -85,12 +89,14 @@ impl Reports {
         Ok(all)
     }
 
-    /// Evaluates a source or uploaded SBOM against the active policy.
-    pub(super) async fn source_verdict(
+    /// Evaluates a source or uploaded SBOM against the active policy. Returns `None` if the
+    /// verdict is incomplete.
+    async fn source_verdict(
         &self,
         source: &kedge_model::source::Source,
-    ) -> Result<Action, Fault> {
-        Ok(action(self.evaluator.evaluate_source(source, None).await?.detail.final_action))
+    ) -> Result<Option<Action>, Fault> {
+        let detail = self.evaluator.evaluate_source(source, None).await?.detail;
+        Ok((detail.outcome() != Outcome::Incomplete).then_some(action(detail.final_action)))
     }
 }
 

@@ -5,6 +5,7 @@ use crate::metrics::Metrics;
 use crate::options::Options;
 use crate::runtime::cache::Cache;
 use crate::runtime::delta;
+use crate::runtime::running_references::RunningReferences;
 use crate::runtime::vault::Vault;
 use futures::future::BoxFuture;
 use kedge_artifact::digest::Digest;
@@ -27,6 +28,7 @@ pub struct Shared {
     pub options: Options,
     pub metrics: Metrics,
     pub pace: Pace,
+    pub running: RunningReferences,
 }
 
 /// Why a document could not be stored or read back.

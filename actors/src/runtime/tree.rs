@@ -1,6 +1,6 @@
 //! The actors that a node runs, and how each is started.
 
-use crate::checks::evaluator::EvaluateImage;
+use crate::checks::job::EvaluateImage;
 use crate::feeds::refresh::RefreshImages;
 use crate::feeds::sync::SyncFeeds;
 use crate::runtime::duty::{self, Duty, DutyMonitor};

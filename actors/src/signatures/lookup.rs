@@ -1,5 +1,6 @@
 //! Asks the registries for an image's attachments, and records what has changed.
 
+use super::coverage::stored_error;
 use super::memory::Reservation;
 use super::store::{self, Collection, Listing};
 use super::{Location, Signatures};
@@ -89,7 +90,8 @@ impl Signatures {
             if let (Some(unreadable), Some(_)) = (unreadable, &failure) {
                 return Err(unreadable);
             }
-            let error = failure.as_ref().map(|it| truncate_bytes(&it.message, ERROR_BYTES_MAX));
+            let error = failure.as_ref().map(|it| stored_error(before.as_ref(), &it.message));
+            let error = error.map(|text| truncate_bytes(&text, ERROR_BYTES_MAX));
             let attachments = stored.filter(|_| found.listings == listings);
             let lookup = Lookup { attachments, error, at };
             if self.record(image, before, lookup, found, options.awaited_until).await? {

@@ -5,6 +5,7 @@
 //! and the trusted root are unchanged. Otherwise the stored attachments are verified again, without
 //! a registry. `requests` coalesces and rate limits lookups, and `schedule` repeats them.
 
+pub(crate) mod coverage;
 mod lookup;
 mod memory;
 mod requests;

@@ -1,4 +1,4 @@
-//! Re-evaluates images whose annotations have expired.
+//! Marks expired annotations as ended.
 
 use crate::limits::EXCEPTIONS_INTERVAL;
 use crate::runtime::fault::Fault;

@@ -2,7 +2,6 @@
 //! one.
 
 mod analyze_running;
-mod apply_policies;
 mod archive_images;
 mod check_registries;
 mod check_signatures;
@@ -13,13 +12,13 @@ mod count_findings;
 mod delete_accounts;
 mod end_annotations;
 mod end_exceptions;
-mod evaluate_sources;
 mod expiry_reminders;
 mod index_images;
 mod make_backups;
 mod measure_disk;
 mod prune_rows;
 mod reanalyze_images;
+mod reconcile_verdicts;
 mod record_days;
 mod renew_logins;
 mod request_sync;
@@ -41,7 +40,6 @@ pub(crate) fn enabled(handle: &Handle) -> impl Iterator<Item = &'static Task<Ser
 
 const TASKS: &[Task<Services>] = &[
     analyze_running::TASK,
-    apply_policies::TASK,
     archive_images::TASK,
     check_registries::TASK,
     check_signatures::TASK,
@@ -52,12 +50,12 @@ const TASKS: &[Task<Services>] = &[
     delete_accounts::TASK,
     end_annotations::TASK,
     end_exceptions::TASK,
-    evaluate_sources::TASK,
     index_images::TASK,
     make_backups::TASK,
     measure_disk::TASK,
     prune_rows::TASK,
     reanalyze_images::TASK,
+    reconcile_verdicts::TASK,
     record_days::TASK,
     renew_logins::TASK,
     request_sync::TASK,

@@ -13,6 +13,7 @@ pub mod choice;
 mod machines;
 mod preview;
 mod push;
+mod references;
 mod running;
 mod schedule;
 

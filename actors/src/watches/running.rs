@@ -29,10 +29,10 @@ pub const ANALYZE_RUNNING: &str = "analyze_running";
 
 /// An image as agents report it, with its node's platform if known.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-struct Name {
-    image_tag: String,
-    image_digest: String,
-    platform: Option<Platform>,
+pub(super) struct Name {
+    pub(super) image_tag: String,
+    pub(super) image_digest: String,
+    pub(super) platform: Option<Platform>,
 }
 
 /// The parts of a stored inventory report that identify images and their nodes.
@@ -239,6 +239,9 @@ impl Watches {
     ) -> Result<usize, Fault> {
         let RunningAnalysis { is_on, images_an_hour } = self.running_analysis(account)?;
         if !is_on {
+            // Keep the summaries for `running_references`.
+            let reports = self.shared.handle.read(|view| inventory::list(view, account))?;
+            used.extend(reports.iter().map(|report| report.document));
             return Ok(0);
         }
         let names = self.running_names(account, used).await?;
@@ -275,7 +278,7 @@ impl Watches {
     }
 
     /// Returns an account's distinct running images.
-    async fn running_names(
+    pub(super) async fn running_names(
         &self,
         account: &AccountName,
         used: &mut HashSet<Digest>,

@@ -40,6 +40,7 @@ pub(crate) const PACE: Pace = Pace {
 pub(crate) fn shared(handle: Handle, dir: &Path, pace: Pace) -> Arc<Shared> {
     let key = NodeKey::create(&dir.join("node.key")).unwrap();
     Arc::new(Shared {
+        running: Default::default(),
         node: handle.identity().node,
         vault: Vault::new(key),
         registry: kedge_registry::Client::new(kedge_registry::Options::default()).unwrap(),

@@ -5,7 +5,8 @@ pub(crate) mod version;
 
 use crate::Session;
 use crate::anchorectl;
-use crate::commands::image::digest;
+use crate::commands::feed::generation::warn_if_stale;
+use crate::commands::image::names::named_digest;
 use crate::commands::sbom::SbomFormat;
 use crate::commands::scan::render::action_cell;
 use crate::commands::scan::severity;
@@ -27,7 +28,7 @@ use kedge_api::kedge::applications::{
     ComposeVersion, CompositionRequest, GetVersionComposition, GetVersionFindings,
     GetVersionPackages, GetVersionSbom, GetVersionVerdict, GetVersionVex, VersionComposition,
     VersionFinding, VersionFindings, VersionMember, VersionPackage, VersionSbomQuery,
-    VersionVerdict, VersionVerdictQuery,
+    VersionVerdictQuery,
 };
 use kedge_artifact::advisory::SeverityRank;
 use kedge_client::Client;
@@ -272,7 +273,7 @@ async fn add(session: &Session, client: &Client, args: &AddArgs) -> Result<(), F
     };
     let mut body = CompositionRequest { tags: args.tags.clone(), ..Default::default() };
     for image in &args.images {
-        body.images.push(digest(session, client, image).await?);
+        body.images.push(named_digest(session, client, image).await?);
     }
     for name in &args.sources {
         body.sources.push(source::id(client, name).await?);
@@ -293,7 +294,7 @@ async fn add(session: &Session, client: &Client, args: &AddArgs) -> Result<(), F
     let composed = if body == CompositionRequest::default() {
         now
     } else {
-        client.call(ComposeVersion { application, version, body }).await?
+        version::compose(client, ComposeVersion { application, version, body }).await?
     };
     show(session, &args.output, &composed)
 }
@@ -354,7 +355,8 @@ async fn vuln(session: &Session, client: &Client, args: &VulnArgs) -> Result<Exi
     drop(stage);
     found.findings.retain(|row| args.severity.is_none_or(|least| rank(row) >= least));
     let columns = [
-        column("VULNERABILITY", |row: &VersionFinding| row.vulnerability.as_str().into()),
+        column("VULNERABILITY", |row: &VersionFinding| row.vulnerability.as_str().into())
+            .for_people(|row| row.cve.as_ref().unwrap_or(&row.vulnerability).as_str().into()),
         whole("SEVERITY", |row| Cell::severity(rank(row))),
         wraps("NAME", |row| row.package.as_str().into()),
         wraps("INSTALLED", |row| row.package_version.as_str().into()),
@@ -368,6 +370,12 @@ async fn vuln(session: &Session, client: &Client, args: &VulnArgs) -> Result<Exi
     ];
     args.output.list_in(session.out, "VersionFindings", &found, &found.findings, &columns)?;
     warn_about_gaps(session, &found);
+    warn_if_stale(session, found.stale_feed.as_ref());
+    if found.hidden_count > 0 {
+        let findings = text::count(found.hidden_count, "finding");
+        session.ui.note(&format!("not listed: {findings} accepted, not affected or suppressed"));
+    }
+
     let Some(least) = args.fail_on else { return Ok(Exit::Ok) };
     if found.findings.iter().any(|row| rank(row) >= least) {
         session.ui.note(&format!("gate failed: a vulnerability is at or above {least}"));
@@ -400,22 +408,35 @@ async fn check(session: &Session, client: &Client, args: &CheckArgs) -> Result<E
     let stage = session.ui.stage("Evaluating");
     let evaluation = client.call(GetVersionVerdict { application, version, query }).await?;
     drop(stage);
-    let rows: Vec<(VersionMember, Option<String>)> =
-        evaluation.composition.members.iter().cloned().zip(actions(&evaluation)).collect();
+
+    let members = evaluation.composition.members.iter().zip(&evaluation.verdicts);
+    let rows = members.map(|(member, it)| {
+        VerdictRow(member.clone(), it.action.clone(), it.verdict.as_deref() == Some("incomplete"))
+    });
+    let rows: Vec<VerdictRow> = rows.collect();
     let columns = [
-        column("NAME", |row: &(VersionMember, Option<String>)| row.0.name.as_str().into()),
-        column("ACTION", |row| match &row.1 {
-            Some(action) => action_cell(action),
-            None => Cell::toned("not evaluated", Tone::Bad),
+        column("NAME", |row: &VerdictRow| row.0.name.as_str().into()),
+        column("ACTION", VerdictRow::action).for_people(|row| match row {
+            VerdictRow(_, Some(_), true) => Cell::toned("incomplete", Tone::Warn),
+            VerdictRow(..) => row.action(),
         }),
     ];
     args.output.list_in(session.out, "VersionVerdict", &evaluation, &rows, &columns)?;
     for (row, verdict) in evaluation.composition.members.iter().zip(&evaluation.verdicts) {
+        if let Some(name) = verdict.name.as_ref().filter(|name| **name != row.name) {
+            session.ui.note(&format!("{} has its worst verdict as {name}", row.name));
+        }
         for gap in from_api(verdict.not_checked.clone()) {
             session.ui.warn(&format!("NOT CHECKED: {}: {gap}", row.name));
         }
     }
-    let action = evaluation.action.as_deref().unwrap_or("nothing to evaluate");
+    warn_if_stale(session, evaluation.stale_feed.as_ref());
+
+    let action = evaluation
+        .verdict
+        .as_deref()
+        .or(evaluation.action.as_deref())
+        .unwrap_or("nothing to evaluate");
     let word = if evaluation.passed { "pass" } else { "fail" };
     let (application, version) =
         (&evaluation.composition.application, &evaluation.composition.version);
@@ -424,8 +445,14 @@ async fn check(session: &Session, client: &Client, args: &CheckArgs) -> Result<E
     Ok(if is_gate && !evaluation.passed { Exit::GateFailed } else { Exit::Ok })
 }
 
-fn actions(evaluation: &VersionVerdict) -> impl Iterator<Item = Option<String>> + '_ {
-    evaluation.verdicts.iter().map(|row| row.action.clone())
+/// A member, its action, and whether its verdict is incomplete.
+#[derive(serde::Serialize)]
+struct VerdictRow(VersionMember, Option<String>, #[serde(skip)] bool);
+
+impl VerdictRow {
+    fn action(&self) -> Cell {
+        self.1.as_deref().map_or_else(|| Cell::toned("not evaluated", Tone::Bad), action_cell)
+    }
 }
 
 async fn sbom(session: &Session, client: &Client, args: &SbomArgs) -> Result<(), Failure> {

@@ -108,6 +108,23 @@ pub(super) fn verdict(verdict: AssetVerdict) -> Cell {
     Cell::toned(verdict.as_str(), tone)
 }
 
+/// Marks a verdict that is outdated, or that applies under another name than the displayed one.
+pub(super) fn described_verdict(
+    value: AssetVerdict,
+    name: Option<&str>,
+    is_outdated: bool,
+) -> Cell {
+    let mut cell = verdict(value);
+    if let Some(name) = name {
+        let without_host = name.split_once('/').map_or(name, |(_, rest)| rest);
+        cell.text = format!("{} as {without_host}", cell.text);
+    }
+    if is_outdated {
+        cell.text.push_str(" (outdated)");
+    }
+    cell
+}
+
 /// An asset that was not checked has no count, and must not look clean.
 pub(super) fn count(number: Option<u64>, tone: Tone) -> Cell {
     match number {
@@ -129,7 +146,10 @@ fn columns() -> Vec<Column<AssetRow>> {
     vec![
         whole("ASSET", |row: &AssetRow| row.name.as_str().into()),
         spare("KIND", |row| row.kind.as_str().into()),
-        whole("VERDICT", |row| verdict(row.verdict)),
+        whole("VERDICT", |row: &AssetRow| verdict(row.verdict)).for_people(|row| {
+            let other_name = row.verdict_name.as_deref().filter(|name| *name != row.name);
+            described_verdict(row.verdict, other_name, row.verdict_outdated)
+        }),
         whole("FINDINGS", |row| total(row.finding_count)),
         spare("CRITICAL", |row| count(row.findings.map(|it| it.critical), Tone::Bad)),
         extra("HIGH", |row| count(row.findings.map(|it| it.high), Tone::Severe)),

@@ -276,6 +276,7 @@ fn facts(row: &Decision) -> Vec<(&'static str, Cell)> {
     ];
     facts.extend(summary_facts(&row.covered));
     facts.push(("revision", row.revision.to_string().into()));
+    facts.push(("repositories", row.repositories.join(" ").into()));
     facts
 }
 

@@ -132,15 +132,11 @@ pub(crate) fn format_explanation(finding: &Finding) -> String {
     if let Some(more) = finding.references.len().checked_sub(LINKS_SHOWN + 1) {
         line("see", format!("{} more with -o json", more + 1));
     }
-    let aliases = if finding.aliases.is_empty() {
-        String::new()
-    } else {
-        format!(" ({})", finding.aliases.join(", "))
-    };
-    format!(
-        "{}{}: {}\n{text}\n",
-        plain(&finding.vulnerability),
-        plain(&aliases),
-        plain(&finding.summary)
-    )
+
+    let id = finding.cve.as_ref().unwrap_or(&finding.vulnerability);
+    let others = [&finding.vulnerability].into_iter().chain(&finding.aliases);
+    let others: Vec<&str> = others.filter(|other| *other != id).map(String::as_str).collect();
+    let aliases =
+        if others.is_empty() { String::new() } else { format!(" ({})", others.join(", ")) };
+    format!("{}{}: {}\n{text}\n", plain(id), plain(&aliases), plain(&finding.summary))
 }

@@ -1,5 +1,6 @@
 //! `kedgectl source`: source repositories and other artifacts that a node knows only by their SBOM.
 
+mod verdict;
 mod vulnerabilities;
 
 use crate::Session;
@@ -8,29 +9,21 @@ use crate::commands::classifiers::ClassifierFlags;
 use crate::commands::contents::{self, TypeFlags};
 use crate::commands::documents::{self, Artifact, SbomOutput, Selection};
 use crate::commands::fix::{self, PlanFlags};
-use crate::commands::policy;
 use crate::commands::scan::registry::RegistryFlags;
-use crate::commands::scan::render::action_cell;
 use crate::commands::scan::target::{self, ResolvedTarget, TargetFlags};
 use crate::exit::{Exit, Failure};
 use crate::input;
-use crate::not_checked::{AllowedGaps, from_api};
 use crate::output::Spec;
-use crate::output::list::{Column, ListOutput, column, whole, wide, wraps};
+use crate::output::list::{Column, ListOutput, column, wide};
 use crate::parts::Parts;
 use crate::text;
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand};
-use kedge_api::anchore::checks::PolicyStatus;
-use kedge_api::anchore::images::VerdictAction;
 use kedge_api::anchore::imports::SourceImportMetadata;
-use kedge_api::anchore::sources::{
-    CheckSourceQuery, DeleteSource, GetSource, GetSourcePolicyCheck, ListSources, Source,
-    SourceManifest,
-};
+use kedge_api::anchore::sources::{DeleteSource, GetSource, ListSources, Source, SourceManifest};
+use kedge_api::kedge::findings::ExplainSourceVulnerability;
 use kedge_api::kedge::fix_plan::{GetSourceFixPlan, SourceFixPlanQuery};
 use kedge_api::kedge::imports::ImportSource;
-use kedge_api::kedge::sources::{ListSourceVerdicts, SourceVerdict};
 use kedge_client::{Client, Request};
 use std::path::{Path, PathBuf};
 
@@ -51,6 +44,8 @@ pub(crate) enum SourceCommand {
     Get(GetArgs),
     /// List the vulnerabilities of a source repository
     Vuln(vulnerabilities::VulnArgs),
+    /// Explain why a vulnerability is or is not reported for a source repository
+    Explain(ExplainArgs),
     /// List the packages of a source repository
     Content {
         #[command(flatten)]
@@ -59,7 +54,7 @@ pub(crate) enum SourceCommand {
         types: TypeFlags,
     },
     /// Evaluate a source repository against a policy
-    Check(CheckArgs),
+    Check(verdict::CheckArgs),
     /// Show the changes that remove a source repository's findings, and the verdict after them
     Fix(FixArgs),
     /// Export the SBOM of a source repository
@@ -144,20 +139,11 @@ pub(crate) struct GetArgs {
 }
 
 #[derive(Debug, Args)]
-pub(crate) struct CheckArgs {
+pub(crate) struct ExplainArgs {
     /// HOST/REPOSITORY@COMMIT or source ID
     source: String,
-    /// Policy name or ID (default: the active policy)
-    #[arg(short = 'p', long, value_name = "POLICY")]
-    policy: Option<String>,
-    /// Exit with code 2 if the source fails the policy
-    #[arg(short = 'f', long, alias = "fail-based-on-results")]
-    gate: bool,
-    /// List the recorded changes of the verdict under the active policy
-    #[arg(long, conflicts_with_all = ["policy", "gate"])]
-    history: bool,
-    #[command(flatten)]
-    accepted: AllowedGaps,
+    /// CVE, GHSA or other advisory ID
+    vulnerability: String,
     #[command(flatten)]
     output: ListOutput,
 }
@@ -196,13 +182,18 @@ pub(crate) async fn run(session: &Session, command: SourceCommand) -> Result<Exi
             let source = client.call(GetSource { source_id }).await?;
             show(session, &args.output, &source)?;
         }
-        SourceCommand::Vuln(args) => return vulnerabilities::run(session, &client, &args).await,
+        SourceCommand::Vuln(args) => return vulnerabilities::run(session, &client, args).await,
+        SourceCommand::Explain(ExplainArgs { source, vulnerability, output }) => {
+            let source_id = id(&client, &source).await?;
+            let answer =
+                client.call(ExplainSourceVulnerability { source_id, vulnerability }).await?;
+            return super::image::explain::show(session, &output, &answer, "source");
+        }
         SourceCommand::Content { args, types } => {
             let source = Artifact::Source(id(&client, &args.source).await?);
             contents::list(session, &client, &source, types, &args.output).await?;
         }
-        SourceCommand::Check(args) if args.history => history(session, &client, &args).await?,
-        SourceCommand::Check(args) => return check(session, &client, &args).await,
+        SourceCommand::Check(args) => return verdict::run(session, &client, &args).await,
         SourceCommand::Fix(FixArgs { source, flags }) => {
             let source_id = id(&client, &source).await?;
             let query = SourceFixPlanQuery { policy_id: flags.policy.clone() };
@@ -223,8 +214,12 @@ pub(crate) async fn run(session: &Session, command: SourceCommand) -> Result<Exi
     Ok(Exit::Ok)
 }
 
-/// Splits a source into host, repository and commit. As in image references, a host has a dot or a
-/// port.
+/// As in image references, a host has a dot or a port.
+pub(crate) fn is_host(text: &str) -> bool {
+    text.contains(['.', ':']) || text == "localhost"
+}
+
+/// Splits a source into host, repository and commit.
 fn parts(text: &str) -> Result<(String, String, String), Failure> {
     let wrong = || {
         Failure::usage(format!("'{text}' is not HOST/REPOSITORY@COMMIT"))
@@ -234,7 +229,6 @@ fn parts(text: &str) -> Result<(String, String, String), Failure> {
     // Pipelines pass the URL of the Git server. For kedgectl, the scheme is part of stored names.
     let url = name.split_once("://").filter(|_| crate::anchorectl::is_invoked());
     let name = url.map_or(name, |(_, rest)| rest);
-    let is_host = |host: &str| host.contains(['.', ':']) || host == "localhost";
     let (host, repository) = match name.split_once('/') {
         Some((host, rest)) if is_host(host) => (host, rest),
         Some(_) | None => ("", name),
@@ -385,67 +379,6 @@ fn columns() -> [Column<Source>; 5] {
         column("UPDATED", |row| text::age(row.last_updated).into()),
         wide("ID", |row| row.uuid.as_str().into()),
     ]
-}
-
-async fn check(session: &Session, client: &Client, args: &CheckArgs) -> Result<Exit, Failure> {
-    let source_id = id(client, &args.source).await?;
-    let policy_id = policy::optional_id(client, args.policy.as_deref()).await?;
-    let query = CheckSourceQuery {
-        policy_id: policy_id.clone(),
-        kedge_allow_incomplete: args.accepted.query_parameter(),
-    };
-    let evaluation =
-        client.call(GetSourcePolicyCheck { source_id: source_id.clone(), query }).await?;
-    let status = if evaluation.status == PolicyStatus::Pass { "pass" } else { "fail" };
-    let facts = vec![
-        ("evaluation", action_cell(status)),
-        ("findings", evaluation.number_of_findings.to_string().into()),
-        ("policy", evaluation.policy.id.as_str().into()),
-        ("evaluated", text::age(evaluation.evaluation_time).into()),
-    ];
-    args.output.object(session.out, "SourceEvaluation", &evaluation, facts)?;
-    for finding in evaluation.findings.iter().filter(|_| args.output.is_plain()) {
-        session.ui.note(&format!("{}/{}: {}", finding.gate, finding.trigger, finding.message));
-    }
-    let gaps = from_api(evaluation.kedge_not_checked);
-    for gap in &gaps {
-        session.ui.warn(&format!("NOT CHECKED: {gap}"));
-    }
-    if evaluation.status == PolicyStatus::Fail && args.output.has_table() {
-        let mut command = vec!["source", "fix", &args.source];
-        command.extend(policy_id.iter().flat_map(|id| ["--policy", id]));
-        let query = SourceFixPlanQuery { policy_id: policy_id.clone() };
-        fix::suggest(session, &command, client.call(GetSourceFixPlan { source_id, query })).await;
-    }
-    args.accepted.gate(args.gate, evaluation.status, &gaps)
-}
-
-async fn history(session: &Session, client: &Client, args: &CheckArgs) -> Result<(), Failure> {
-    let source_id = id(client, &args.source).await?;
-    let rows = client.call(ListSourceVerdicts { source_id }).await?.verdicts;
-    if rows.is_empty() {
-        session.ui.note(
-            "no verdict is recorded yet; kedge records the first verdict about 15 s after an \
-             upload, once it has vulnerability data. Without --history, this command shows the \
-             current verdict but does not record it",
-        );
-    }
-    let columns = [
-        whole("SINCE", |row: &SourceVerdict| row.evaluated_at.to_string().into()),
-        column("ACTION", |row| match row.action {
-            _ if !row.mapped => "no rules".into(),
-            VerdictAction::Go => action_cell("go"),
-            VerdictAction::Warn => action_cell("warn"),
-            VerdictAction::Stop => action_cell("stop"),
-        }),
-        column("STOPS", |row| row.stop_count.to_string().into()),
-        column("WARNINGS", |row| row.warn_count.to_string().into()),
-        wraps("CHANGED", |row| row.changed.join(", ").into()),
-        wraps("NOT CHECKED", |row| row.not_checked.join(", ").into()),
-        wide("POLICY", |row| row.policy_id.as_str().into()),
-        wide("BLOCKED BY", |row| row.blocked_by.join(", ").into()),
-    ];
-    args.output.list(session.out, "SourceVerdictList", &rows, &columns)
 }
 
 #[cfg(test)]

@@ -241,7 +241,8 @@ pub(crate) async fn images(
     }
     let columns: [Column<VulnerableImage>; 8] = [
         column("TAG", |row| {
-            let tag = row.image.tag_history.first().map(|tag| tag.full_tag.as_str());
+            let first = row.image.tag_history.first().map(|tag| tag.full_tag.as_str());
+            let tag = row.image.kedge_name.as_deref().or(first);
             tag.map_or_else(|| row.image.image_digest.to_string(), str::to_owned).into()
         }),
         column("DIGEST", |row| row.image.image_digest.short().into()),

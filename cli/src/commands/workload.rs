@@ -95,7 +95,10 @@ fn columns() -> Vec<Column<WorkloadRow>> {
         spare("KIND", |row| row.kind.as_str().into()),
         column("CLUSTER", |row| row.cluster.as_str().into()),
         column("NAMESPACE", |row| row.namespace.as_str().into()),
-        whole("VERDICT", |row| asset::verdict(row.verdict)),
+        whole("VERDICT", |row: &WorkloadRow| asset::verdict(row.verdict)).for_people(|row| {
+            let is_outdated = row.images.iter().any(|image| image.verdict_outdated);
+            asset::described_verdict(row.verdict, None, is_outdated)
+        }),
         whole("FINDINGS", |row| asset::total(row.finding_count)),
         extra("CRITICAL", |row| count(row.findings.map(|it| it.critical), Tone::Bad)),
         whole("EXPLOITED", |row| asset::exploited(row.findings)),

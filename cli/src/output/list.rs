@@ -88,36 +88,48 @@ pub(crate) struct Column<T> {
     pub(crate) wide: bool,
     pub(crate) fit: Fit,
     pub(crate) cell: fn(&T) -> Cell,
+    text: Option<fn(&T) -> Cell>,
+}
+
+impl<T> Column<T> {
+    /// Sets another cell for tables. Programs read CSV and names, so those must not change.
+    pub(crate) const fn for_people(self, text: fn(&T) -> Cell) -> Self {
+        Self { text: Some(text), ..self }
+    }
+
+    fn cell_for(&self, format: Format, item: &T) -> Cell {
+        self.text.filter(|_| format != Format::Csv).unwrap_or(self.cell)(item)
+    }
 }
 
 /// A column that may be truncated.
 pub(crate) const fn column<T>(title: &'static str, cell: fn(&T) -> Cell) -> Column<T> {
-    Column { title, wide: false, fit: Fit::Cut, cell }
+    Column { title, wide: false, fit: Fit::Cut, cell, text: None }
 }
 
 /// A column that is never truncated.
 pub(crate) const fn whole<T>(title: &'static str, cell: fn(&T) -> Cell) -> Column<T> {
-    Column { title, wide: false, fit: Fit::Whole, cell }
+    Column { title, wide: false, fit: Fit::Whole, cell, text: None }
 }
 
 /// A column whose cells wrap.
 pub(crate) const fn wraps<T>(title: &'static str, cell: fn(&T) -> Cell) -> Column<T> {
-    Column { title, wide: false, fit: Fit::Wrapped, cell }
+    Column { title, wide: false, fit: Fit::Wrapped, cell, text: None }
 }
 
 /// A column that is dropped in a narrow terminal.
 pub(crate) const fn spare<T>(title: &'static str, cell: fn(&T) -> Cell) -> Column<T> {
-    Column { title, wide: false, fit: Fit::Spare, cell }
+    Column { title, wide: false, fit: Fit::Spare, cell, text: None }
 }
 
 /// A column that only a terminal with room for all spare columns shows.
 pub(crate) const fn extra<T>(title: &'static str, cell: fn(&T) -> Cell) -> Column<T> {
-    Column { title, wide: false, fit: Fit::Extra, cell }
+    Column { title, wide: false, fit: Fit::Extra, cell, text: None }
 }
 
 /// A column of the wide formats.
 pub(crate) const fn wide<T>(title: &'static str, cell: fn(&T) -> Cell) -> Column<T> {
-    Column { title, wide: true, fit: Fit::Cut, cell }
+    Column { title, wide: true, fit: Fit::Cut, cell, text: None }
 }
 
 #[derive(Serialize)]
@@ -283,7 +295,7 @@ impl ListOutput {
                 }
             }
             for item in items {
-                table.row(chosen.iter().map(|column| (column.cell)(item)).collect());
+                table.row(chosen.iter().map(|column| column.cell_for(spec.format, item)).collect());
             }
             table
         };

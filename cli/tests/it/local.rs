@@ -16,7 +16,7 @@ fn scanned() -> Home {
 fn a_scan_lists_what_is_vulnerable_and_why() {
     let home = scanned();
     let run = home.ok(&["scan", "docker-archive:app.tar"]);
-    for text in ["CVE-2030-0001", "CVE-2030-0002", "PYSEC-2030-1", "Critical", "3.0.11-1", "KEV"] {
+    for text in ["CVE-2030-0001", "CVE-2030-0002", "CVE-2030-0100", "Critical", "3.0.11-1", "KEV"] {
         assert!(run.stdout.contains(text), "{text}: {}", run.stdout);
     }
     assert!(!run.stdout.contains("CVE-2030-0003"), "{}", run.stdout);
@@ -481,7 +481,7 @@ fn development_packages_are_checked_on_request() {
     let evaluated = home.run(&["scan", "dir:tree", "--dev", "--fail-on", "low"]);
     assert_eq!(evaluated.code, 2);
     assert!(
-        evaluated.stdout.contains("PYSEC-2030-1") && !evaluated.stdout.contains(line),
+        evaluated.stdout.contains("CVE-2030-0100") && !evaluated.stdout.contains(line),
         "{evaluated:?}"
     );
     // An SBOM keeps the development flag of the package.

@@ -28,6 +28,7 @@ mod run;
 mod sboms;
 mod signatures;
 mod signers;
+mod source_mappings;
 mod stub;
 mod triage;
 mod trivy;

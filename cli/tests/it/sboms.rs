@@ -171,5 +171,5 @@ fn accepted_findings_and_an_empty_history_are_explained_on_standard_error() {
     let note = "2 accepted findings not listed; see 'kedgectl finding list --asset id-1 --state";
     assert!(run.stderr.contains(note) && !run.stdout.contains("accepted"), "{run:?}");
     let run = home.ok(&["source", "check", "id-1", "--history"]);
-    assert!(run.stderr.contains("15 s after an upload"), "{run:?}");
+    assert!(run.stderr.contains("shortly after an upload"), "{run:?}");
 }

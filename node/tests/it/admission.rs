@@ -316,18 +316,48 @@ async fn a_tag_is_pinned_to_the_evaluated_digest() {
 }
 
 #[tokio::test]
-async fn an_old_digest_is_evaluated_under_its_tag_and_does_not_move_it() {
+async fn an_old_digest_does_not_move_its_tag() {
     let (node, registry) = strict().await;
-    stop_high(&node, "by-tag", "1").await;
     let (old, new) = (harmless(), debian());
     registry.push("shop/web", "1", &old);
     let name = registry.push("shop/web", "1", &new);
     node.analyze(&name).await;
-    let path = webhook(&node, json!([{"name": "all", "policy_id": "by-tag"}]), "block").await;
+    let path = webhook(&node, json!([{"name": "all", "policy_id": "strict"}]), "block").await;
+
     let pinned = answer(&node, &path, &pod(&format!("{name}@{}", old.manifest.digest))).await;
-    assert_eq!(pinned["allowed"], true, "only the tag has a mapping: {pinned}");
+
+    assert_eq!(pinned["allowed"], true, "{pinned}");
     let newest = node.admin.get(&format!("/v2/images?full_tag={name}")).await.json();
     assert_eq!(newest["items"][0]["image_digest"], new.manifest.digest, "{newest}");
+}
+
+#[tokio::test]
+async fn a_tag_selects_a_mapping_or_rule_only_for_a_digest_that_it_has_had() {
+    let (node, registry) = strict().await;
+    stop_high(&node, "by-tag", "1").await;
+    let [former, current, other] = ["a", "b", "c"].map(|it| debian_layers().label("n", it).build());
+    node.analyze(&registry.push("shop/web", "1", &former)).await;
+    let name = registry.push("shop/web", "1", &current);
+    node.analyze(&name).await;
+    registry.push("shop/web", "2", &other);
+
+    let is_allowed = async |path: &str, image: &Image| {
+        let pinned = format!("{name}@{}", image.manifest.digest);
+        answer(&node, path, &pod(&pinned)).await["allowed"] == true
+    };
+
+    // Only a verdict under the tag's mapping is conclusive, and so only warns.
+    let by_mapping =
+        json!([{"name": "all", "policy_id": "by-tag", "failed": "warn", "unknown": "block"}]);
+    let by_rule = json!([{"name": "exempt", "images": [&name], "mode": "breakglass"},
+        {"name": "all", "policy_id": "strict"}]);
+    for rules in [by_mapping, by_rule] {
+        node.admin.delete("/kedge/v1/admission/prod").await;
+        let path = webhook(&node, rules.clone(), "block").await;
+
+        assert!(is_allowed(&path, &former).await && is_allowed(&path, &current).await, "{rules}");
+        assert!(!is_allowed(&path, &other).await, "{rules}");
+    }
 }
 
 #[tokio::test]

@@ -311,6 +311,13 @@ async fn a_changed_record_reaches_the_images_that_have_the_package_and_only_thos
     fleet.node.sync_feeds().await;
     let concerned =
         (0..12_usize).filter(|n| !n.is_multiple_of(4) && DJANGO[n / 2 % 3] != "3.2.5").count();
+    fleet
+        .node
+        .admin
+        .until("/kedge/v1/assets", |page| {
+            page["rows"].as_array().unwrap().iter().all(|row| row["verdict_outdated"] == false)
+        })
+        .await;
     assert_eq!(fleet.verdicts().await - before, concerned as u64);
     fleet.check().await;
     assert_eq!(fleet.with_vulnerability("CVE-2030-0100").await.len(), 3, "those before 3.2.4");

@@ -7,6 +7,7 @@ mod admission;
 mod alerts;
 mod answers;
 mod archives;
+mod assessment;
 mod attached_documents;
 mod backup;
 mod backups;

@@ -11,8 +11,7 @@ use serde::{Deserialize, Serialize};
 /// One vulnerability in one package.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Finding {
-    /// The ID to display. Of all records that are aliases of each other, this is the ID of the
-    /// preferred record.
+    /// Of all records that are aliases of each other, the ID of the preferred record.
     pub vulnerability: String,
     /// Every other ID of the same vulnerability, sorted.
     pub aliases: Vec<String>,
@@ -48,6 +47,18 @@ pub struct Finding {
 }
 
 impl Finding {
+    /// Returns the ID that lists and texts show.
+    #[must_use]
+    pub fn display_id(&self) -> &String {
+        display_id(&self.vulnerability, &self.cves)
+    }
+
+    /// Returns [`Self::display_id`] if it is not the advisory's ID.
+    #[must_use]
+    pub fn other_display_id(&self) -> Option<String> {
+        Some(self.display_id()).filter(|id| **id != self.vulnerability).cloned()
+    }
+
     /// Returns true if `id` is the finding's ID, an alias or a CVE, ignoring case.
     #[must_use]
     pub fn is_about(&self, id: &str) -> bool {
@@ -59,6 +70,15 @@ impl Finding {
     #[must_use]
     pub fn is_malware(&self) -> bool {
         self.aliases.iter().chain([&self.vulnerability]).any(|id| is_malware_id(id))
+    }
+}
+
+/// Returns an advisory's CVE ID if it has exactly one, and otherwise its own ID.
+#[must_use]
+pub fn display_id<'a>(advisory: &'a String, cves: &'a [String]) -> &'a String {
+    match cves {
+        [cve] => cve,
+        _ => advisory,
     }
 }
 

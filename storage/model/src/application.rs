@@ -11,6 +11,9 @@ use serde::{Deserialize, Serialize};
 /// The first cluster version that supports these commands.
 const LEVEL: u32 = 8;
 
+/// The first cluster version that stores the name under which an image was released.
+pub const NAMED_IMAGE_LEVEL: u32 = 18;
+
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Application {
     pub account: AccountName,
@@ -58,6 +61,11 @@ pub enum Artifact {
     },
     /// A source repository, by ID.
     Source(String),
+    /// An image with the names that it was released under: `REGISTRY/REPOSITORY:TAG`.
+    NamedImage {
+        digest: Digest,
+        names: Vec<String>,
+    },
 }
 
 impl Artifact {
@@ -65,7 +73,7 @@ impl Artifact {
     #[must_use]
     pub fn id(&self) -> String {
         uuid_of(&match self {
-            Self::Image(digest) => format!("image\0{digest}"),
+            Self::Image(digest) | Self::NamedImage { digest, .. } => format!("image\0{digest}"),
             Self::Tag { registry, repository, tag } => {
                 format!("tag\0{registry}\0{repository}\0{tag}")
             }
@@ -152,7 +160,17 @@ impl Rules for Change {
     }
 
     fn level(&self) -> u32 {
-        LEVEL
+        let is_named = |artifact: &Artifact| matches!(artifact, Artifact::NamedImage { .. });
+        match self {
+            Self::Compose { add, .. } if add.iter().any(is_named) => NAMED_IMAGE_LEVEL,
+            Self::Compose { .. }
+            | Self::Create { .. }
+            | Self::Update { .. }
+            | Self::Delete { .. }
+            | Self::CreateVersion { .. }
+            | Self::RenameVersion { .. }
+            | Self::DeleteVersion { .. } => LEVEL,
+        }
     }
 
     fn allowed_when_disk_full(&self) -> bool {

@@ -6,6 +6,8 @@ pub const PAGE_ROWS_MAX: usize = 1_000;
 /// The newest tags stored in an image's row. The tags and annotations share that 32 KiB row. Older
 /// tags have their own rows. This is also the maximum number of evaluations per command.
 pub const IMAGE_TAGS_MAX: usize = 24;
+/// Kinds of gaps in the status of a verdict. Its details list all of them.
+pub const VERDICT_GAPS_MAX: usize = 16;
 /// Tags per image: enough to tag an unchanged image ten times a day for three years. All tags are
 /// deleted in the same entry as the image.
 pub const TAGS_PER_IMAGE_MAX: usize = 10_000;

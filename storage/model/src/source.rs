@@ -3,11 +3,10 @@
 use crate::command::entities::Rules;
 use crate::command::{Needs, PutVex};
 use crate::evaluation::Action;
-use crate::image::{AnalysisResult, AnalysisState, Image, ImageTag};
+use crate::image::AnalysisResult;
 use crate::permission::Permission;
 use crate::tokens::{AccountName, uuid_of};
 use kedge_artifact::digest::Digest;
-use kedge_artifact::image::Platform;
 use kedge_artifact::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -92,32 +91,6 @@ impl Source {
     #[must_use]
     pub fn blobs(&self) -> Vec<Digest> {
         self.result.blobs()
-    }
-
-    /// Converts the source to an image named `HOST/REPOSITORY:REVISION`, for matching and
-    /// evaluation. This image does not appear in image lists.
-    #[must_use]
-    pub fn as_image(&self) -> Image {
-        let SourceName { host, repository, revision } = self.name.clone();
-        let digest = Digest::of(format!("source\0{}", self.id).as_bytes());
-        let detected_at = self.created_at;
-        let seen = ImageTag { registry: host, repository, tag: revision, detected_at };
-        Image {
-            account: self.account.clone(),
-            digest,
-            parent_digest: digest,
-            image_id: Some(self.result.image_id),
-            tags: vec![seen],
-            analysis: AnalysisState::Analyzed,
-            created_at: self.created_at,
-            last_updated: self.last_updated,
-            analyzed_at: Some(self.last_updated),
-            annotations: Vec::new(),
-            dockerfile: None,
-            platform: Platform::default(),
-            result: Some(self.result.clone()),
-            failure: None,
-        }
     }
 }
 

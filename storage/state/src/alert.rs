@@ -131,6 +131,17 @@ pub fn tag_status(
     Ok(standing)
 }
 
+/// Returns true if a tag's alert, or its absence, matches the stored verdicts.
+pub fn is_settled(view: &dyn View, account: &AccountName, tag: &str, policy: &str) -> Read<bool> {
+    let alert = of_tag(view, account, tag, policy)?;
+    match (tag_status(view, account, tag, policy)?, alert) {
+        (TagStatus::Unknown, _) => Ok(true),
+        (TagStatus::Fails(verdict), Some(alert)) => Ok(alert.digest == verdict.digest),
+        (TagStatus::Fails(verdict), None) => has_alert_under_other_tag(view, &verdict),
+        (TagStatus::Passes | TagStatus::Gone(_), alert) => Ok(alert.is_none()),
+    }
+}
+
 /// Returns the images that a tag points to: several for an image index.
 pub(crate) fn newest_push(view: &dyn View, account: &AccountName, tag: &str) -> Read<Vec<Digest>> {
     let parts = tag.split_once('/').and_then(|(registry, rest)| {

@@ -8,7 +8,8 @@ use kedge_model::application::{Answer, Application, Artifact, Association, Chang
 use kedge_model::image::Image;
 use kedge_model::limits::{
     APPLICATION_ARTIFACTS_MAX, APPLICATION_DESCRIPTION_BYTES_MAX, APPLICATION_NAME_BYTES_MAX,
-    APPLICATION_VERSIONS_MAX, APPLICATIONS_MAX, ARTIFACTS_CHANGED_MAX, PAGE_ROWS_MAX,
+    APPLICATION_VERSIONS_MAX, APPLICATIONS_MAX, ARTIFACTS_CHANGED_MAX, IMAGE_TAGS_MAX,
+    PAGE_ROWS_MAX,
 };
 use kedge_model::message::{self, Message};
 use kedge_model::permission::Permission;
@@ -73,7 +74,7 @@ pub fn resolve_artifact(
         Ok(found.map_or(ArtifactTarget::Missing, |image| ArtifactTarget::Image(Box::new(image))))
     };
     match artifact {
-        Artifact::Image(digest) => image(digest),
+        Artifact::Image(digest) | Artifact::NamedImage { digest, .. } => image(digest),
         Artifact::Tag { registry, repository, tag } => {
             let tag = tag::tag(view, account, registry, repository, tag)?;
             match tag.and_then(|tag| tag.history.first().copied()) {
@@ -239,6 +240,23 @@ fn put_version(work: &mut Work<'_, '_>, version: Version) -> Result<Answer> {
     Ok(Answer::Version(Box::new(version)))
 }
 
+/// Adds names to a released image, and never removes one, which could relax its verdict. An image
+/// without names is evaluated under all of them.
+fn with_names(known: &Artifact, added: &Artifact) -> Option<Artifact> {
+    let (Artifact::NamedImage { digest, names }, Artifact::NamedImage { names: more, .. }) =
+        (known, added)
+    else {
+        return None;
+    };
+
+    let mut all = names.clone();
+    all.extend(more.iter().filter(|name| !names.contains(name)).cloned());
+    if all.len() > IMAGE_TAGS_MAX {
+        return Some(Artifact::Image(*digest));
+    }
+    Some(Artifact::NamedImage { digest: *digest, names: all })
+}
+
 fn compose(
     work: &mut Work<'_, '_>,
     version: Version,
@@ -265,10 +283,16 @@ fn compose(
     }
     for artifact in add {
         let key = prefix.clone().text(&artifact.id());
-        if row::get::<Association>(&work.txn, key.clone())?.is_none() {
-            let (id, artifact, created_at) = (artifact.id(), artifact.clone(), work.at());
-            row::put(&mut work.txn, key, &Association { id, artifact, created_at })?;
-        }
+        let association = match row::get::<Association>(&work.txn, key.clone())? {
+            None => {
+                Association { id: artifact.id(), artifact: artifact.clone(), created_at: work.at() }
+            }
+            Some(known) => match with_names(&known.artifact, artifact) {
+                Some(artifact) => Association { artifact, ..known },
+                None => continue,
+            },
+        };
+        row::put(&mut work.txn, key, &association)?;
     }
     if row::keys(&work.txn, &prefix, APPLICATION_ARTIFACTS_MAX + 1)?.len()
         > APPLICATION_ARTIFACTS_MAX

@@ -285,6 +285,7 @@ fn subject_of(change: &Entity) -> String {
         Entity::OwnRole(_) | Entity::Group(_) | Entity::Reach(_) => String::new(),
         Entity::Lifecycle(lifecycle::Change::Delete { .. }) => String::new(),
         Entity::Notification(_) | Entity::Refresh(_) | Entity::Worker(_) => String::new(),
+        Entity::Verdict(_) => String::new(),
         Entity::Decision(_) | Entity::Triage(_) | Entity::FirstSeen(_) => String::new(),
         Entity::Report(_) | Entity::Team(_) | Entity::TeamRole(_) => String::new(),
         Entity::Alert(_)

@@ -34,6 +34,11 @@ pub fn guarded(view: &dyn View, now: Timestamp) -> Result<Timestamp, StateError>
     Ok(prune_time(view)?.map_or(now, |pruned| now.min(pruned.now.plus_ms(CLOCK_TOLERANCE_MS))))
 }
 
+/// Returns a time that the cluster's clock has shown within the last rounds of pruning.
+pub fn last_known(view: &dyn View) -> Result<Option<Timestamp>, StateError> {
+    Ok(prune_time(view)?.map(|pruned| pruned.now))
+}
+
 /// Returns true if `stored`, the time of a past action, was written by a clock that was ahead.
 #[must_use]
 pub fn is_future(stored: Timestamp, now: Timestamp) -> bool {

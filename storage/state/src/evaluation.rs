@@ -5,7 +5,7 @@ pub mod retention;
 use crate::apply::{Result, Work, reject};
 use crate::row::{self, StateError, at};
 use crate::subscription::events;
-use crate::{alert, event, feed, job, notification, refresh};
+use crate::{alert, event, feed, job, notification, refresh, verdict};
 use kedge_artifact::digest::Digest;
 use kedge_model::command::Response;
 use kedge_model::evaluation::Evaluation;
@@ -32,6 +32,7 @@ pub(crate) fn record(work: &mut Work<'_, '_>, evaluation: &Evaluation) -> Result
     let number = work.fresh();
     row::put(&mut work.txn, prefix.clone().newest_first(number), evaluation)?;
     retention::prune(work, &prefix)?;
+    verdict::forget(work, evaluation)?;
     let changed = Event::ImageChanged { account: account.clone(), digest: evaluation.digest };
     work.announce(changed);
     alert::on_evaluation(work, evaluation)?;
@@ -44,8 +45,10 @@ pub(crate) fn record(work: &mut Work<'_, '_>, evaluation: &Evaluation) -> Result
     {
         announce_change(work, evaluation, &before)?;
     }
-    // The refresh for a newer generation may already have passed this image.
+    // The refresh for a newer generation may already have passed this image. Later cluster versions
+    // detect that from the verdict's status.
     if work.knows(kedge_model::refresh::LEVEL)
+        && !work.knows(kedge_model::verdict::LEVEL)
         && feed::state(&work.txn)?.active.is_some_and(|active| active.id != evaluation.generation)
     {
         refresh::queue_reevaluation(work, account, &evaluation.digest)?;

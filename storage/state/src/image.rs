@@ -234,6 +234,7 @@ pub(crate) fn remove_rows(work: &mut Work<'_, '_>, image: &Image) -> Result<()> 
     annotation::forget_image(work, account, &image.digest)?;
     family::replace(work, account, image.result.as_ref(), None)?;
     stig::forget_image(work, account, &image.digest)?;
+    crate::verdict::forget_asset(work, image)?;
     signature::forget_image(work, account, &image.digest)?;
     row::delete(&mut work.txn, at::image(account, &image.digest))?;
     if let Some(id) = image.image_id {

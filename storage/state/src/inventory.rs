@@ -3,7 +3,7 @@
 
 mod analysis;
 
-pub use analysis::{image_of, image_on, is_same_machine, settings, untagged};
+pub use analysis::{image_of, image_on, is_same_machine, is_untagged, settings, untagged};
 
 use crate::apply::{Result, Work, reject};
 use crate::row::{self, StateError, at, rows};

@@ -83,6 +83,7 @@ pub mod team_role;
 pub mod token;
 pub mod triage;
 pub mod user;
+pub mod verdict;
 pub mod version;
 pub mod vex;
 pub mod worker;

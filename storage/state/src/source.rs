@@ -84,6 +84,7 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
             };
             family::replace(work, account, Some(&source.result), None)?;
             row::delete(&mut work.txn, at(account, id))?;
+            crate::verdict::forget_asset(work, &source)?;
             for key in row::keys(&work.txn, &verdicts_of(account, id), usize::MAX)? {
                 work.txn.delete(key).map_err(StateError::from)?;
             }
@@ -91,10 +92,7 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
             Ok(Answer::Done)
         }
         Change::RecordVerdict { account, id, verdict } => {
-            // The source may have been deleted or replaced during the evaluation.
-            let source = get(&work.txn, account, id)?;
-            if let Some(source) = source.filter(|it| it.result.sbom_content == verdict.sbom_content)
-            {
+            if let Some(source) = evaluated(&work.txn, account, id, verdict)? {
                 record_verdict(work, &source, verdict)?;
             }
             Ok(Answer::Done)
@@ -102,7 +100,26 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
     }
 }
 
-fn record_verdict(work: &mut Work<'_, '_>, source: &Source, new: &RecordedVerdict) -> Result<()> {
+/// Returns the source of a verdict, unless it was deleted or replaced during the evaluation.
+pub(crate) fn evaluated(
+    view: &dyn View,
+    account: &AccountName,
+    id: &str,
+    verdict: &RecordedVerdict,
+) -> std::result::Result<Option<Source>, StateError> {
+    Ok(get(view, account, id)?.filter(|it| it.result.sbom_content == verdict.sbom_content))
+}
+
+pub(crate) fn raise_verdict_revision(work: &mut Work<'_, '_>, account: &AccountName) -> Result<()> {
+    let revision = verdict_revision(&work.txn, account)? + 1;
+    Ok(row::set_counter(&mut work.txn, row::at::counter(VERDICT_COUNTER, account), revision)?)
+}
+
+pub(crate) fn record_verdict(
+    work: &mut Work<'_, '_>,
+    source: &Source,
+    new: &RecordedVerdict,
+) -> Result<()> {
     let Source { account, id, .. } = source;
     let before = verdicts(&work.txn, account, id, 1)?.pop();
     if before.as_ref().is_some_and(|before| before.outcome == new.outcome) {
@@ -115,8 +132,7 @@ fn record_verdict(work: &mut Work<'_, '_>, source: &Source, new: &RecordedVerdic
     if keys.len() > EVALUATIONS_KEPT_MAX {
         work.txn.delete(keys[keys.len() - 2].clone()).map_err(StateError::from)?;
     }
-    let revision = verdict_revision(&work.txn, account)? + 1;
-    row::set_counter(&mut work.txn, row::at::counter(VERDICT_COUNTER, account), revision)?;
+    raise_verdict_revision(work, account)?;
     let current = new.outcome.action.status();
     let last = before.map(|before| before.outcome.action.status());
     let Some(last) = last.filter(|last| *last != current) else { return Ok(()) };

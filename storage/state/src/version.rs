@@ -17,6 +17,9 @@ type Read<T> = std::result::Result<T, StateError>;
 /// The first cluster version that stores the tags and histories that overflow image and tag rows.
 pub(crate) const OLDER_TAGS_SINCE: u32 = 6;
 
+/// The first cluster version in which a new tag does not rename an image's exported SBOMs.
+const STABLE_NAMES_SINCE: u32 = 18;
+
 /// Returns the cluster version, which is 1 if it was never raised.
 pub(crate) fn now(view: &dyn View) -> std::result::Result<ClusterVersion, StateError> {
     let first = ClusterVersion { level: 1, since: Timestamp::default() };
@@ -71,6 +74,9 @@ pub(crate) fn raise(work: &mut Work<'_, '_>, level: u32) -> Result<()> {
     }
     let version = ClusterVersion { level, since: work.at() };
     row::put(&mut work.txn, at::cluster_version(), &version)?;
+    if before < STABLE_NAMES_SINCE && level >= STABLE_NAMES_SINCE {
+        row::put(&mut work.txn, at::stable_names(), &version)?;
+    }
     event::record_cluster_event(
         work,
         event::ClusterEvent {
@@ -120,6 +126,11 @@ pub(crate) fn set(work: &mut Work<'_, '_>, level: u32) -> Result<Response> {
 /// Returns the cluster version; `None` if it was never raised.
 pub fn version(view: &dyn View) -> Read<Option<ClusterVersion>> {
     row::get(view, at::cluster_version())
+}
+
+/// Returns when the cluster reached version 18, or `None` if it has not yet.
+pub fn stable_names_since(view: &dyn View) -> Read<Option<Timestamp>> {
+    Ok(row::get::<ClusterVersion>(view, at::stable_names())?.map(|version| version.since))
 }
 
 /// Returns the cluster version number; 1 if it was never raised.

@@ -29,6 +29,7 @@ pub mod stig;
 pub mod tag_drift;
 pub mod vulnerabilities;
 
+use crate::clock::Clock;
 use crate::facts::{ImageFacts, Previous};
 use crate::items::Items;
 use crate::params::Params;
@@ -36,7 +37,6 @@ use crate::pattern::start_regex;
 pub(crate) use crate::sink::Sink;
 use kedge_artifact::extras::{Extras, State as AnalyzerState};
 use kedge_artifact::sbom::Sbom;
-use kedge_artifact::time::Timestamp;
 use std::borrow::Cow;
 use std::cell::OnceCell;
 
@@ -173,7 +173,7 @@ impl CannotEvaluate {
 /// A rule that is being evaluated.
 pub(crate) struct Rule<'a> {
     pub(crate) facts: &'a ImageFacts<'a>,
-    pub(crate) now: Timestamp,
+    pub(crate) clock: &'a Clock,
     pub(crate) params: Params<'a>,
     pub(crate) id: &'a str,
     /// Vulnerability ID index shared by the rules of the `vulnerabilities` gate.

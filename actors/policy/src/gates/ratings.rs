@@ -198,14 +198,12 @@ impl EpssConditions {
         self.0.extend(Ratings::read(params).limits.into_iter().filter_map(index));
     }
 
-    /// Returns true if a verdict can depend on a change of the score and percentile, given in whole
-    /// percents. A value that meets a condition always matters, because the message includes it.
-    #[must_use]
-    pub fn distinguish(&self, before: Option<[u8; 2]>, after: Option<[u8; 2]>) -> bool {
-        self.0.iter().any(|(index, Limit { limit, comparison, .. })| {
+    /// Returns, for each condition, the value in whole percents if it meets the condition. A verdict
+    /// depends only on these values, which its messages include.
+    pub(crate) fn relevant(&self, values: Option<[u8; 2]>) -> impl Iterator<Item = Option<u8>> {
+        self.0.iter().map(move |(index, Limit { limit, comparison, .. })| {
             let holds = |it: &u8| comparison.holds((f64::from(*it) / 100.0).total_cmp(limit));
-            let [before, after] = [before, after].map(|it| it.map(|it| it[*index]).filter(holds));
-            before != after
+            values.map(|it| it[*index]).filter(holds)
         })
     }
 }

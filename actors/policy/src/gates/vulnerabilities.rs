@@ -99,7 +99,8 @@ fn vendor_only(rule: &Rule<'_>) -> bool {
 /// Returns true if `since` is more than `days` days before the evaluation time.
 pub(super) fn older(rule: &Rule<'_>, since: Timestamp, days: i64) -> bool {
     const DAY_MS: i64 = 86_400_000;
-    rule.now.0.saturating_sub(since.0) > days.saturating_mul(DAY_MS)
+    let end = since.0.saturating_add(days.saturating_mul(DAY_MS));
+    rule.clock.has_reached(Timestamp(end.saturating_add(1)))
 }
 
 fn package(rule: &Rule<'_>, sink: &mut Sink<'_, '_>) -> Result<(), CannotEvaluate> {

@@ -183,9 +183,7 @@ fn uppercase_parameters_require_the_same_data() {
         "package_type=all;Only_New=true;INHERITED_FROM_BASE=false;MAX_DAYS_SINCE_CREATION=7";
     let document = policy(&[rule("r", "vulnerabilities", "package", "STOP", params)]);
     let policy = Policy::new(read(&document));
-    assert!(
-        policy.required_context().previous && policy.required_context().base && policy.reads_date()
-    );
+    assert!(policy.required_context().previous && policy.required_context().base);
 }
 
 #[test]

@@ -75,7 +75,7 @@ fn the_parameters_require_a_history_the_date_and_cluster_version_12() {
         assert_eq!(verdict.final_action, Action::Warn, "{param}");
         assert!(!verdict.not_checked().is_empty(), "{param}");
         let policy = Policy::new(read(&document));
-        assert!(policy.required_context().history && policy.reads_date(), "{param}");
+        assert!(policy.required_context().history, "{param}");
         let needed = |level| required_version(&read(&document), level).map(|it| it.0);
         assert_eq!([needed(8), needed(11), needed(12)], [Some(12), Some(12), None], "{param}");
     }

@@ -6,6 +6,7 @@ mod compare;
 mod conditions;
 mod documents;
 mod extras;
+mod fingerprint;
 mod gates;
 mod history;
 mod ids;

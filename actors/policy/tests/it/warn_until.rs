@@ -1,6 +1,7 @@
 //! Rules that warn until a date and block after it.
 
 use crate::common::{NOW, at, image, policy, read, rule};
+use kedge_policy::Validity;
 use kedge_policy::difference::difference;
 use kedge_policy::earlier::required_version;
 use kedge_policy::{Action, Policy, evaluate, parse};
@@ -48,11 +49,9 @@ fn a_rule_that_cannot_be_evaluated_is_a_gap_only_when_it_blocks() {
 #[test]
 fn the_date_invalidates_earlier_verdicts() {
     let (policy, date) = (Policy::new(read(&dated(always("STOP"), DATE))), at(DATE));
-    assert!(policy.has_expiry_between(at(NOW), date));
-    assert!(!policy.has_expiry_between(at(NOW), date.plus_ms(-1)));
-    assert!(!policy.has_expiry_between(date, date.plus_ms(1)));
-    let changes = [at(NOW), date].map(|now| policy.last_rule_change(now));
-    assert_eq!(changes, [None, Some(date)]);
+    let validity = |now| evaluate(&policy, &image().facts(), now).validity;
+    assert_eq!(validity(at(NOW)), Validity { until: date, ..Validity::default() });
+    assert_eq!(validity(date), Validity { from: date, ..Validity::default() });
 }
 
 #[test]

@@ -2,12 +2,15 @@
 
 use super::{Cause, GapChange};
 use crate::checks::evaluator::{Evaluator, action};
+use crate::checks::names;
 use crate::limits::PREVIEW_TIMEOUT;
 use crate::runtime::fault::Fault;
+use crate::runtime::shared::blocking;
 use kedge_model::evaluation::Action;
 use kedge_model::source::Source;
 use kedge_model::tokens::AccountName;
 use kedge_policy::Policy;
+use kedge_policy::compare::ComparisonResult;
 use kedge_policy::compare::{Change, Comparison};
 use std::cmp::Reverse;
 use std::sync::Arc;
@@ -50,7 +53,6 @@ impl Evaluator {
         with: Option<&str>,
     ) -> Result<SourcePreview, Fault> {
         let before = self.policy(account, with).await?.policy;
-        let required = before.required_context().or(after.required_context());
         let deadline = Instant::now() + PREVIEW_TIMEOUT;
         let mut preview = SourcePreview::default();
         for source in sources {
@@ -58,11 +60,7 @@ impl Evaluator {
                 preview.late_count += 1;
                 continue;
             }
-            let (before, after) = (Arc::clone(&before), Arc::clone(after));
-            let compared = self.with_source_facts(source, required, move |facts, now| {
-                Comparison::new(&before, &after).evaluate_source(facts, now)
-            });
-            let compared = match compared.await {
+            let compared = match self.compare_source(source, &before, after).await {
                 Ok(compared) => compared,
                 Err(error) => {
                     tracing::warn!(source = source.id, %error, "skipping source in policy preview");
@@ -82,5 +80,27 @@ impl Evaluator {
         }
         preview.changes.sort_by_key(|change| Reverse((change.after, change.before)));
         Ok(preview)
+    }
+
+    async fn compare_source(
+        &self,
+        source: &Source,
+        before: &Arc<Policy>,
+        after: &Arc<Policy>,
+    ) -> Result<ComparisonResult, Fault> {
+        let name = names::of_source(source);
+        let facts = self.facts(source).await?;
+        let matched = self.matched(source, &name).await?;
+        let rows = self.context_rows(source, &name, &[before, after]).await?;
+        let context = self.load_context(source, rows).await?;
+
+        let policies = [before, after].map(Arc::clone);
+        let now = self.shared.now();
+        let compare = move || {
+            let assessment =
+                facts.assessment(&name, &matched.sbom, &matched.matches, Some(&context));
+            Ok(assessment.compare(&Comparison::new(&policies[0], &policies[1]), now))
+        };
+        Ok(blocking(compare).await?)
     }
 }

@@ -12,7 +12,7 @@ use kedge_model::signature::VerifiedDocument;
 use std::sync::Arc;
 
 impl VexCache {
-    /// Adds the attached VEX documents to the result of [`Self::of_image`].
+    /// Adds the attached VEX documents to the result of [`Self::of_asset`].
     pub(crate) async fn load_attached(
         &self,
         shared: &Shared,
@@ -21,7 +21,7 @@ impl VexCache {
         let vex: Vec<_> = statements.attached.of_kind(Kind::Vex).cloned().collect();
         for VerifiedDocument { kind: _, digest, subject, blob, signers, signed_at } in vex {
             let index = decode_index(self.attached_index(shared, subject, blob).await?);
-            Arc::make_mut(&mut statements).options.attached_vex.push(AttachedVex {
+            let document = AttachedVex {
                 digest,
                 subject,
                 signers,
@@ -30,7 +30,11 @@ impl VexCache {
                     .as_ref()
                     .is_ok_and(|it| it.summary().names_several_images),
                 statements: index.map(|index| Arc::new(index) as _),
-            });
+            };
+
+            let Statements { options, other_names, .. } = Arc::make_mut(&mut statements);
+            other_names.iter_mut().for_each(|other| other.attached_vex.push(document.clone()));
+            options.attached_vex.push(document);
         }
         Ok(statements)
     }

@@ -1,17 +1,26 @@
 //! Assets: images, sources and uploaded SBOMs, with the attributes that findings are filtered by.
 
-use crate::checks::vex::EXTENDED_SUPPORT;
+use crate::checks::inputs::analysis_key;
+use crate::checks::names::{self, Names, repository_part};
+use crate::checks::vex::extended_support;
 use crate::estate::facts::Facts;
+use crate::estate::stored_verdict::{self, StoredVerdict};
 use crate::images::results::gap_count;
 use crate::images::version::is_outdated;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::image::Platform;
 use kedge_artifact::text::wildcard;
 use kedge_artifact::time::Timestamp;
-use kedge_model::evaluation::Action;
+use kedge_assess::Name;
+use kedge_model::asset::StoredAsset;
 use kedge_model::exception::Scope;
 use kedge_model::image::{AnalysisState, Image};
+use kedge_model::limits::IMAGE_TAGS_MAX;
 use kedge_model::source::{Build, Source};
+use kedge_model::tokens::AccountName;
+use kedge_state::row::StateError;
+use kedge_state::{image, source};
+use kedge_storage::kv::View;
 use kedge_version::Scheme;
 use std::borrow::Cow;
 use std::cmp::Ordering;
@@ -33,7 +42,7 @@ pub enum AssetKind {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Asset {
     pub kind: AssetKind,
-    /// For a source or SBOM, the digest of [`Source::as_image`].
+    /// See [`StoredAsset::digest`].
     pub digest: Digest,
     /// The UUID of a source or SBOM.
     pub(super) source_id: Option<String>,
@@ -44,6 +53,8 @@ pub struct Asset {
     pub(super) platform: Platform,
     /// Number of tags that point to the image now.
     tag_count: usize,
+    /// The former tags under which the image still runs.
+    running_tags: Vec<String>,
     /// The position of [`Self::name`] among the names.
     name_index: usize,
     /// For example `debian:12`; empty if no distribution was detected.
@@ -54,7 +65,12 @@ pub struct Asset {
     pub(super) failure: Option<String>,
     /// Whether a tag points to the image, or this is a current version of the source or SBOM.
     pub is_latest: bool,
-    pub verdict: Option<Action>,
+    /// The verdicts of the active policy, sorted by name. Some may be under names that the asset
+    /// only runs with.
+    pub(crate) verdicts: Vec<StoredVerdict>,
+    /// The position of [`Self::verdict`] among them.
+    verdict_index: Option<usize>,
+    pub(crate) analysis_key: u64,
     pub(super) has_unread_files: bool,
     pub(super) inputs: AssetInputs,
 }
@@ -67,10 +83,12 @@ pub(super) struct AssetInputs {
     pub(super) has_documents: bool,
     /// Current names, then former names. Exceptions and VEX statements may refer to either.
     names: Vec<String>,
+    /// The repositories of the current names, or else of the former names, sorted.
+    waiver_repositories: Vec<String>,
     /// VEX statements may refer to an image by its index.
     pub(super) parent: Digest,
-    /// The value of the annotation [`EXTENDED_SUPPORT`].
-    pub(super) extended_support: Option<String>,
+    /// The value of the annotation [`crate::checks::vex::EXTENDED_SUPPORT`].
+    pub(super) extended_support: Option<bool>,
 }
 
 /// Returns the IDs of the current assets among all sources and SBOMs of an account.
@@ -84,19 +102,37 @@ pub(crate) fn current_sources(sources: &[Source]) -> BTreeSet<String> {
 
 impl Asset {
     pub(in crate::estate) fn of_image(image: &Image, facts: &Facts) -> Self {
-        let names = facts.tags.iter().chain(&facts.old_tags).cloned().collect();
-        let mut asset = Self::new(image, names);
-        asset.inputs.has_documents = asset.inputs.content != facts.content;
-        asset.inputs.content = facts.content;
+        let all: Vec<String> = facts.tags.iter().chain(&facts.old_tags).cloned().collect();
+        let repositories: BTreeSet<&str> = all.iter().map(|name| repository_part(name)).collect();
+        let repositories = repositories.into_iter().map(str::to_owned).collect();
+        let name_index = all.iter().position(|name| name == facts.name()).unwrap_or_default();
+
+        let mut asset = Self::new(image, all, repositories);
+        let inputs = &mut asset.inputs;
+        inputs.has_documents = inputs.content != facts.content;
+        inputs.content = facts.content;
+        inputs.parent = image.parent_digest;
+        inputs.extended_support = extended_support(image);
+        inputs.waiver_repositories =
+            facts.names().repositories().iter().map(Name::full_repository).collect();
+
+        let failure = image.failure.as_ref().map_or("the analysis failed", |it| &it.message);
         Self {
-            is_latest: facts.is_current(),
-            verdict: facts.verdict.or(facts.former_verdict),
+            annotations: image.annotations.clone(),
+            platform: image.platform.clone(),
             tag_count: facts.tags.len(),
-            name_index: stable_name(if facts.is_current() { &facts.tags } else { &facts.old_tags }),
+            running_tags: facts.running_tags.clone(),
+            name_index,
             distro: facts.distro.clone(),
             is_outdated: image.result.as_ref().is_some_and(is_outdated),
+            failure: (image.analysis == AnalysisState::Failed).then(|| failure.to_owned()),
+            is_latest: facts.is_current(),
+            analysis_key: facts
+                .content
+                .map_or(0, |content| analysis_key(image, content, facts.is_looked_up)),
             ..asset
         }
+        .with_verdicts(facts.verdicts.clone())
     }
 
     /// Converts all sources and SBOMs of an account, without their verdicts.
@@ -106,42 +142,122 @@ impl Asset {
             kind: if source.name.is_repository() { AssetKind::Source } else { AssetKind::Sbom },
             source_id: Some(source.id.clone()),
             is_latest: latest.contains(&source.id),
-            repositories: vec![repository_of(source)],
-            ..Self::new(&source.as_image(), vec![source.name.to_string()])
+            analysis_key: analysis_key(source, source.result.sbom_content, false),
+            ..Self::new(
+                source,
+                vec![source.name.to_string()],
+                vec![names::of_source(source).full_repository()],
+            )
         };
         sources.iter().map(convert).collect()
     }
 
-    fn new(image: &Image, names: Vec<String>) -> Self {
-        let support = image.annotations.iter().find(|(key, _)| key == EXTENDED_SUPPORT);
-        let repositories: BTreeSet<&str> =
-            names.iter().filter_map(|tag| Some(tag.rsplit_once(':')?.0)).collect();
+    fn new(stored: &dyn StoredAsset, names: Vec<String>, repositories: Vec<String>) -> Self {
+        let digest = stored.digest();
         Self {
             kind: AssetKind::Image,
-            digest: image.digest,
+            digest,
             source_id: None,
-            repositories: repositories.into_iter().map(str::to_owned).collect(),
-            annotations: image.annotations.clone(),
-            added_at: image.created_at,
-            platform: image.platform.clone(),
+            annotations: Vec::new(),
+            added_at: stored.added_at(),
+            platform: Platform::default(),
             tag_count: 0,
+            running_tags: Vec::new(),
             name_index: 0,
             distro: String::new(),
             is_outdated: false,
-            failure: (image.analysis == AnalysisState::Failed).then(|| {
-                image.failure.as_ref().map_or("the analysis failed", |it| &it.message).to_owned()
-            }),
+            failure: None,
             is_latest: false,
-            verdict: None,
-            has_unread_files: image.result.as_ref().is_some_and(|result| gap_count(result) > 0),
+            verdicts: Vec::new(),
+            verdict_index: None,
+            analysis_key: 0,
+            has_unread_files: stored.result().is_some_and(|result| gap_count(result) > 0),
             inputs: AssetInputs {
-                content: image.result.as_ref().map(|result| result.sbom_content),
+                content: stored.result().map(|result| result.sbom_content),
                 has_documents: false,
                 names,
-                parent: image.parent_digest,
-                extended_support: support.map(|(_, value)| value.clone()),
+                waiver_repositories: repositories.clone(),
+                parent: digest,
+                extended_support: None,
             },
+            repositories,
         }
+    }
+
+    /// `verdicts` is sorted by name.
+    pub(super) fn with_verdicts(self, verdicts: Vec<StoredVerdict>) -> Self {
+        let listed = stored_verdict::listed(&verdicts, self.names());
+        let verdict_index = verdicts.iter().position(|verdict| Some(verdict) == listed);
+        Self { verdicts, verdict_index, ..self }
+    }
+
+    /// Reads the asset's row. Returns `None` if it was deleted.
+    pub(crate) fn load(
+        &self,
+        view: &dyn View,
+        account: &AccountName,
+    ) -> Result<Option<Box<dyn StoredAsset>>, StateError> {
+        Ok(match &self.source_id {
+            Some(id) => source::get(view, account, id)?.map(|source| Box::new(source) as _),
+            None => image::brief(view, account, &self.digest)?.map(|image| Box::new(image) as _),
+        })
+    }
+
+    #[must_use]
+    pub fn is_image(&self) -> bool {
+        self.kind == AssetKind::Image
+    }
+
+    /// Returns the worst stored verdict under the asset's own names.
+    #[must_use]
+    pub fn verdict(&self) -> Option<&StoredVerdict> {
+        self.verdicts.get(self.verdict_index?)
+    }
+
+    #[must_use]
+    pub fn verdict_under(&self, name: &str) -> Option<&StoredVerdict> {
+        stored_verdict::find(&self.verdicts, name)
+    }
+
+    /// Returns the worst stored verdict under any of `names`.
+    #[must_use]
+    pub fn worst_verdict(&self, names: &[String]) -> Option<&StoredVerdict> {
+        stored_verdict::worst(&self.verdicts, names.iter().map(String::as_str))
+    }
+
+    /// Returns the names that [`Self::verdict`] depends on.
+    #[must_use]
+    pub fn verdict_names(&self) -> Vec<String> {
+        self.evaluated(self.names().own().into_iter().map(str::to_owned).collect())
+    }
+
+    /// Of very many names, only some have a verdict. Returns these.
+    #[must_use]
+    pub fn evaluated(&self, mut names: Vec<String>) -> Vec<String> {
+        if names.len() > IMAGE_TAGS_MAX {
+            names.retain(|name| self.verdict_under(name).is_some());
+        }
+        names
+    }
+
+    #[must_use]
+    pub fn names(&self) -> Names<'_> {
+        let (current, former) = self.inputs.names.split_at(self.tag_count);
+        Names { current, former, running: &self.running_tags }
+    }
+
+    /// Returns the repositories that a waiver must cover to close a finding in lists.
+    pub(crate) fn waiver_repositories(&self) -> &[String] {
+        &self.inputs.waiver_repositories
+    }
+
+    pub(crate) const fn has_documents(&self) -> bool {
+        self.inputs.has_documents
+    }
+
+    /// Returns a copy that is in only one of its repositories.
+    pub(super) fn only_in(&self, repository: &str) -> Self {
+        Self { repositories: vec![repository.to_owned()], ..self.clone() }
     }
 
     /// Returns the image's digest, or the UUID of the source or SBOM.
@@ -218,24 +334,6 @@ impl Asset {
     }
 }
 
-/// Returns the position of an image's name among its tags, which are sorted newest first. The oldest
-/// tag is the name, so that another tag does not rename the image. `latest` and the placeholders of
-/// untagged images come last, and a version such as `11` yields to `11.0.12`.
-fn stable_name(tags: &[String]) -> usize {
-    let is_specific = |name: &String| {
-        let tag = name.rsplit(':').next().unwrap_or_default();
-        tag != "latest" && !tag.starts_with("sha256-")
-    };
-    let mut index = tags.iter().rposition(is_specific).unwrap_or(tags.len().saturating_sub(1));
-    let extends = |name: &str, shorter: &str| {
-        name.strip_prefix(shorter).is_some_and(|rest| rest.starts_with(['.', '-']))
-    };
-    while let Some(longer) = tags.iter().rposition(|name| extends(name, &tags[index])) {
-        index = longer;
-    }
-    index
-}
-
 /// Returns the IDs of the current versions of one source or SBOM: the last upload, and the highest
 /// version of an SBOM or the last upload from a source's main branch. A later upload of an old
 /// release or of a feature branch must not hide the findings of the version in use.
@@ -254,31 +352,4 @@ fn latest_versions(mut versions: Vec<&Source>) -> impl Iterator<Item = &String> 
         .into_iter()
         .flatten()
         .map(|it| &it.id)
-}
-
-fn repository_of(source: &Source) -> String {
-    let name = &source.name;
-    match name.is_repository() {
-        true => format!("{}/{}", name.host, name.repository),
-        false => name.repository.clone(),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_image_keeps_the_name_of_its_first_specific_tag() {
-        for (newest_first, expected) in [
-            (&["prod", "2.1", "latest"][..], "2.1"),
-            (&["latest", "sha256-0123456789ab"], "sha256-0123456789ab"),
-            (&["stable", "11.0.12", "11.0", "11"], "11.0.12"),
-            (&["110", "11"], "11"),
-        ] {
-            let tags: Vec<String> = newest_first.iter().map(|it| format!("r:5/a:{it}")).collect();
-            assert_eq!(tags[stable_name(&tags)], format!("r:5/a:{expected}"));
-        }
-        assert_eq!(stable_name(&[]), 0);
-    }
 }

@@ -17,7 +17,7 @@ use kedge_artifact::package::PackageKind;
 use kedge_artifact::time::Timestamp;
 use kedge_estate::Numbers;
 use kedge_feeds::dataset::Dataset;
-use kedge_model::source::Source;
+use kedge_model::asset::StoredAsset;
 use kedge_model::tokens::AccountName;
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
@@ -214,14 +214,16 @@ impl Estate {
         data: &Arc<Dataset>,
         filter: &FindingFilter,
     ) -> Result<ImageHits, Fault> {
-        let mut image = self.indexer.read(account, [digest])?.pop();
-        if image.is_none() {
-            let sources = self.all_sources(account).await?;
-            image = sources.iter().map(Source::as_image).find(|it| it.digest == digest);
-        }
-        let image = image.ok_or_else(super::deleted)?;
-        let statements = self.matcher.statements(&image).await?;
-        let matches = self.match_image(&image, Some(Arc::clone(data)), statements).await?;
+        let stored: Box<dyn StoredAsset> = match self.indexer.read(account, [digest])?.pop() {
+            Some(image) => Box::new(image),
+            None => {
+                let mut sources = self.all_sources(account).await?.into_iter();
+                Box::new(sources.find(|it| it.digest() == digest).ok_or_else(super::deleted)?)
+            }
+        };
+        let statements = self.matcher.statements(&*stored, None).await?;
+        let matches = self.match_stored(&*stored, Some(Arc::clone(data)), statements).await?;
+
         let mut result = ImageHits { gaps: gaps(&matches).collect(), ..ImageHits::default() };
         for record in stated(&matches.findings, &matches.suppressed).map(Record::new) {
             if let Some(hit) = Hit::select(&record, filter) {
@@ -237,10 +239,8 @@ fn by_image(cache: &Cache, scope: &Numbers, filter: &FindingFilter) -> HashMap<D
     let mut all: HashMap<u32, ImageHits> = HashMap::new();
     for entry in table.entries.iter().filter(|entry| entry.is_in_any(scope)) {
         let Some(hit) = Hit::select(&entry.record, filter) else { continue };
-        let decided = cache.overlay.about(&entry.record);
-        let closed = decided.filter(|(decision, _)| decision.row.action.closes_findings());
         let present = &entry.copies[0] & scope;
-        let undecided = closed.fold(present.clone(), |open, (_, assets)| open - assets);
+        let undecided = cache.overlay.undecided(&entry.record, present.clone());
         for number in present {
             let is_open = entry.record.state == State::Open && undecided.contains(number);
             all.entry(number).or_default().push(Arc::clone(&hit), is_open);

@@ -15,7 +15,8 @@ use super::teams::Teams;
 use super::titles::Titles;
 use crate::checks::decisions::ActiveDecisions;
 use crate::checks::vex::Statements;
-use crate::estate::indexer::Indexer;
+use crate::estate::StoredVerdict;
+use crate::estate::indexer::{Indexer, active_policy};
 use crate::estate::lists::WALK_SHARE;
 use crate::limits::INDEX_RETRY;
 use crate::runtime::fault::Fault;
@@ -57,8 +58,9 @@ pub(super) struct Cache {
     /// The ID and build time of the generation.
     pub(super) generation: Option<(String, Timestamp)>,
     pub(super) inputs: MatchInputs,
-    /// The version of the images, the sources and the revision of their verdicts in the table.
-    assets: (Option<Arc<()>>, Vec<Source>, u64),
+    /// The version of the images, the sources, and the policy and revision of their verdicts in the
+    /// table.
+    assets: (Option<Arc<()>>, Vec<Source>, (String, u64)),
     /// The sources, converted.
     sources: Vec<Arc<Asset>>,
     /// The unchecked assets that the index cannot provide findings for.
@@ -70,15 +72,16 @@ pub(super) struct Cache {
 /// verdicts of the others are not kept up to date.
 fn source_assets(
     view: &dyn View,
-    account: &AccountName,
     sources: &[Source],
+    policy: &str,
 ) -> Result<Vec<Arc<Asset>>, StateError> {
-    let mut assets = Asset::of_sources(sources);
-    for asset in assets.iter_mut().filter(|asset| asset.is_latest) {
-        let newest = source::verdicts(view, account, &asset.id(), 1)?.pop();
-        asset.verdict = newest.filter(|it| it.outcome.is_mapped).map(|it| it.outcome.action);
+    let mut assets = Vec::with_capacity(sources.len());
+    for (asset, source) in Asset::of_sources(sources).into_iter().zip(sources) {
+        let verdict =
+            if asset.is_latest { StoredVerdict::of_source(view, source, policy)? } else { None };
+        assets.push(Arc::new(asset.with_verdicts(verdict.into_iter().collect())));
     }
-    Ok(assets.into_iter().map(Arc::new).collect())
+    Ok(assets)
 }
 
 impl Cache {
@@ -94,10 +97,11 @@ impl Cache {
         let inputs = MatchInputs::read(&indexer.shared, account, vex)?;
         let handle = &indexer.shared.handle;
         let sources = handle.read(|view| source::list(view, account))?;
-        let revision = handle.read(|view| source::verdict_revision(view, account))?;
+        let policy = handle.read(|view| active_policy(view, account))?;
+        let revision = (policy, handle.read(|view| source::verdict_revision(view, account))?);
         let are_sources_same = sources == self.assets.1 && revision == self.assets.2;
         if !are_sources_same {
-            self.sources = handle.read(|view| source_assets(view, account, &sources))?;
+            self.sources = handle.read(|view| source_assets(view, &sources, &revision.0))?;
         }
         let generation =
             data.map(|data| (data.manifest().generation.clone(), data.manifest().built));

@@ -108,9 +108,9 @@ impl<'a> Selector<'a> {
                     Action::Assign(_) | Action::Ticket(_) => continue,
                 };
                 let own = &entry.copies[0] & &*open;
-                let part = Cow::Owned(&own & assets);
+                let part = Cow::Owned(&own & &*assets);
                 candidates.extend(self.candidate(entry, part, decided, Some(decision)));
-                open = Cow::Owned(own - assets);
+                open = Cow::Owned(own - &*assets);
             }
             candidates.extend(self.candidate(entry, open, state, None));
         }
@@ -176,9 +176,9 @@ impl<'a> Selector<'a> {
         for (decision, assets) in self.cache.overlay.about(&entry.record) {
             if let Action::Assign(assignee) = &decision.row.action {
                 if assignee.eq_ignore_ascii_case(name) {
-                    assigned |= &unassigned & assets;
+                    assigned |= &unassigned & &*assets;
                 }
-                unassigned -= assets;
+                unassigned -= &*assets;
             }
         }
         if name.eq_ignore_ascii_case(UNASSIGNED) { assigned | unassigned } else { assigned }
@@ -215,8 +215,7 @@ impl<'a> Selector<'a> {
 
     /// Narrows `within` to the assets in which an active decision covers the entry.
     fn is_covered(&self, entry: &Entry, within: &mut Cow<'_, Numbers>, id: u64) -> bool {
-        let own = self.cache.overlay.about(&entry.record).filter(|(it, _)| it.row.id == id);
-        *within = Cow::Owned(own.fold(Numbers::new(), |all, (_, set)| all | (set & &**within)));
+        *within = Cow::Owned(self.cache.overlay.covered_by(id, &entry.record) & &**within);
         !within.is_empty()
     }
 }

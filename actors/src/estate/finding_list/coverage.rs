@@ -31,6 +31,18 @@ pub(super) fn gap_text(problem: &Problem) -> Option<String> {
     })
 }
 
+/// Describes a gap of a stored verdict, given its code.
+pub(super) fn verdict_gap_text(code: &str) -> String {
+    match code {
+        "policy_mapping_missing" => "no policy mapping matches".to_owned(),
+        "policy_rule_not_judged" => "a policy rule cannot be evaluated".to_owned(),
+        "policy_rule_set_not_applied" => "a rule set is for another kind of asset".to_owned(),
+        "feed_missing" => "a feed has no data yet".to_owned(),
+        "ratings_missing" => "severities are missing until a feed has data".to_owned(),
+        _ => format!("not checked: {code}"),
+    }
+}
+
 /// Describes the reasons why an asset's matches may lack findings.
 pub(super) fn gaps(matches: &Matches) -> impl Iterator<Item = String> {
     matches.problems.iter().filter_map(|problem| {

@@ -7,10 +7,11 @@ use crate::limits::{NEW_REPOSITORY_MS, REPOSITORIES_AT_A_TIME};
 use crate::runtime::shared::Shared;
 use kedge_artifact::time::Timestamp;
 use kedge_estate::Numbers;
-use kedge_model::first_seen::{Seconds, Sighting};
+use kedge_model::first_seen::{FindingKey, Seconds, Sighting};
 use kedge_model::tokens::AccountName;
 use kedge_state::first_seen;
 use kedge_state::row::StateError;
+use std::cell::LazyCell;
 use std::collections::HashMap;
 
 /// Number of items that are scanned before a binary search.
@@ -135,16 +136,23 @@ fn date(
     let now = shared.now();
     for entry in table.entries.iter_mut().filter(|entry| entry.is_in_any(numbers)) {
         let (key, record) = (entry.key, &entry.record);
+        let former_keys = LazyCell::new(|| record.former_keys().collect::<Vec<_>>());
         entry.dates.set((&entry.copies[0] & numbers).into_iter().map(|number| {
             let (asset, tracked) = &assets[&number];
-            let recorded = tracked.iter().filter_map(|all| {
-                let found = all[all.binary_search_by_key(&key, |it| it.key).ok()?];
-                Some(FirstSeen { at: found.first_seen, is_estimate: found.is_estimate })
-            });
+            let under = |key: FindingKey| {
+                let in_each = tracked.iter().filter_map(|all| {
+                    let found = all[all.binary_search_by_key(&key, |it| it.key).ok()?];
+                    Some(FirstSeen { at: found.first_seen, is_estimate: found.is_estimate })
+                });
+                in_each.min()
+            };
+            let recorded =
+                under(key).or_else(|| former_keys.iter().filter_map(|it| under(*it)).min());
+
             // Only the findings of current assets are recorded.
             let is_tracked = asset.is_latest && !tracked.is_empty();
             let unrecorded = || FirstSeen::unrecorded(asset, record, is_tracked, now);
-            (number, recorded.min().unwrap_or_else(unrecorded))
+            (number, recorded.unwrap_or_else(unrecorded))
         }));
     }
     table.dated |= numbers;

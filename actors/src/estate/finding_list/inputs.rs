@@ -9,6 +9,7 @@ use crate::checks::{corrections, exceptions};
 use crate::runtime::fault::Fault;
 use crate::runtime::shared::Shared;
 use kedge_artifact::digest::Digest;
+use kedge_artifact::time::Timestamp;
 use kedge_estate::Numbers;
 use kedge_model::annotation::Annotation;
 use kedge_model::correction::Correction;
@@ -49,6 +50,13 @@ impl MatchInputs {
             exceptions,
             annotations,
         })
+    }
+
+    /// Returns when the next exception or annotation expires.
+    pub(super) fn next_expiry(&self) -> Timestamp {
+        let exceptions = self.exceptions.values().filter_map(|it| it.expires_at);
+        let annotations = self.annotations.values().flatten().filter_map(|it| it.expires_at);
+        exceptions.chain(annotations).min().unwrap_or(Timestamp(i64::MAX))
     }
 
     /// Returns false if none of these inputs can have caused the record's state in the asset.

@@ -25,16 +25,19 @@ mod filter;
 mod inputs;
 mod overlay;
 mod paths;
+mod places;
 mod query;
 mod reader;
 mod record;
 mod row;
 mod selection;
 mod sightings;
+mod snapshot;
 mod table;
 mod teams;
 mod titles;
 mod triage;
+mod upgrades;
 mod visibility;
 
 pub(crate) use asset::current_sources;
@@ -52,6 +55,7 @@ pub use record::{Record, State};
 pub use row::{FindingRow, RowDates};
 pub use selection::{FindingTotals, Proposal};
 pub use sightings::{FindingSet, Novelty, SightingChanges};
+pub use snapshot::{AssetSnapshot, FingerprintRules};
 pub use teams::{Namespace, Namespaces, TeamReport};
 
 use super::{Estate, off_thread};
@@ -65,10 +69,10 @@ use kedge_artifact::advisory::AdvisorySource;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::finding::Matches;
 use kedge_feeds::dataset::Dataset;
-use kedge_model::image::Image;
+use kedge_model::asset::StoredAsset;
 use kedge_model::tokens::AccountName;
 use kedge_sbom::attached;
-use kedge_state::{account, source};
+use kedge_state::account;
 use paths::PathLookup;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -253,30 +257,23 @@ impl Estate {
         asset: &Asset,
         data: Option<Arc<Dataset>>,
     ) -> Result<Arc<Matches>, Fault> {
-        let image = self.image_of(account, asset)?;
-        let statements = self.matcher.undecided_statements(&image).await?;
-        self.match_image(&image, data, statements).await
+        let stored = self.stored(account, asset)?;
+        let statements = self.matcher.undecided_statements(&*stored).await?;
+        self.match_stored(&*stored, data, statements).await
     }
 
-    fn image_of(&self, account: &AccountName, asset: &Asset) -> Result<Image, Fault> {
-        let image = match &asset.source_id {
-            Some(id) => {
-                let source = self.indexer.shared.handle.read(|it| source::get(it, account, id))?;
-                source.map(|source| source.as_image())
-            }
-            None => self.indexer.read(account, [asset.digest])?.pop(),
-        };
-        image.ok_or_else(deleted)
+    fn stored(&self, account: &AccountName, asset: &Asset) -> Result<Box<dyn StoredAsset>, Fault> {
+        self.indexer.shared.handle.read(|view| asset.load(view, account))?.ok_or_else(deleted)
     }
 
-    async fn match_image(
+    async fn match_stored(
         &self,
-        image: &Image,
+        asset: &dyn StoredAsset,
         data: Option<Arc<Dataset>>,
         statements: Arc<Statements>,
     ) -> Result<Arc<Matches>, Fault> {
-        let content = crate::images::results::result(image)?.sbom_content;
-        let sbom = self.results.sbom_with(image, &statements.attached).await?;
+        let content = crate::images::results::result(asset)?.sbom_content;
+        let sbom = self.results.sbom_with(asset, &statements.attached).await?;
         // The image's row counts only the gaps of its own analysis.
         let gap = sbom.problems.iter().find(|it| it.code == attached::UNREADABLE).cloned();
         let mut matches = self.matcher.matches_in(data, content, sbom, statements).await?;

@@ -6,51 +6,118 @@
 use super::record::Record;
 use super::table::Table;
 use crate::checks::decisions::{ActiveDecision, ActiveDecisions, CoverageIndex};
+use crate::limits::WAIVER_REPOSITORIES_MAX;
 use kedge_artifact::digest::Digest;
 use kedge_estate::Numbers;
 use kedge_model::decision::Scope;
-use std::collections::HashMap;
+use std::borrow::Cow;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
+
+/// How a decision for some repositories applies to an image that is in several.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Reach {
+    /// It applies if the image has ever been in one of them.
+    AnyName,
+    /// A finding is closed only if it is closed in all of [`super::Asset::waiver_repositories`].
+    EveryName,
+}
+
+/// One bit for each of an asset's waiver repositories.
+type RepositoryBits = u64;
 
 /// A coverage, with its sets of places replaced by sets of assets.
 pub(super) struct Resolved {
     coverage: Arc<CoverageIndex>,
     sets: Vec<Numbers>,
+    /// For each set, the assets in which it lacks repositories, with those repositories.
+    partial: Vec<HashMap<u32, RepositoryBits>>,
 }
 
 impl Resolved {
-    pub(super) fn new(table: &Table, scope: Scope, coverage: Arc<CoverageIndex>) -> Self {
-        let mut assets: Vec<Vec<u32>> = vec![Vec::new(); coverage.places.len()];
+    pub(super) fn new(
+        table: &Table,
+        scope: Scope,
+        coverage: Arc<CoverageIndex>,
+        reach: Reach,
+    ) -> Self {
+        let mut names = vec![""; coverage.places.len()];
         for (name, place) in &coverage.places {
-            let Some(own) = assets.get_mut(*place as usize) else { continue };
-            match scope {
-                Scope::Asset => {
-                    own.extend(name.parse::<Digest>().ok().and_then(|it| table.number(&it)))
-                }
-                Scope::Repository | Scope::Team | Scope::Account => {
-                    own.extend(table.in_repository(name));
-                }
+            if let Some(slot) = names.get_mut(*place as usize) {
+                *slot = name;
             }
         }
-        let resolve = |set: &Vec<u32>| match scope {
-            Scope::Account => table.all(),
-            Scope::Asset | Scope::Repository | Scope::Team => {
-                set.iter().filter_map(|place| assets.get(*place as usize)).flatten().collect()
-            }
+
+        let resolve = |set: &Vec<u32>| {
+            let names = set.iter().filter_map(|place| names.get(*place as usize).copied());
+            let assets = match (scope, reach) {
+                (Scope::Account, _) => table.all(),
+                (Scope::Asset, _) => {
+                    names.filter_map(|name| table.number(&name.parse::<Digest>().ok()?)).collect()
+                }
+                (Scope::Repository | Scope::Team, Reach::AnyName) => {
+                    names.flat_map(|name| table.in_repository(name)).collect()
+                }
+                (Scope::Repository | Scope::Team, Reach::EveryName) => {
+                    return in_repositories(table, names);
+                }
+            };
+            (assets, HashMap::new())
         };
-        Self { sets: coverage.sets.iter().map(resolve).collect(), coverage }
+        let (sets, partial) = coverage.sets.iter().map(resolve).unzip();
+        Self { coverage, sets, partial }
     }
 
     pub(super) fn reaches(&self, assets: &Numbers) -> bool {
         self.sets.iter().any(|set| !set.is_disjoint(assets))
     }
 
-    /// Returns the sets of assets in which the record is covered.
-    pub(super) fn sets_for<'a>(&'a self, record: &'a Record) -> impl Iterator<Item = &'a Numbers> {
+    fn set_indexes<'a>(&'a self, record: &'a Record) -> impl Iterator<Item = usize> {
         let subjects = ids(record).filter_map(|id| self.coverage.subjects.get(id)).flatten();
         let own = subjects.filter(|it| it.is_in(record.kind, &record.package, &record.version));
-        own.filter_map(|subject| self.sets.get(subject.set))
+        own.map(|subject| subject.set)
     }
+
+    /// Returns the sets of assets in which the record is covered.
+    pub(super) fn sets_for<'a>(&'a self, record: &'a Record) -> impl Iterator<Item = &'a Numbers> {
+        self.set_indexes(record).filter_map(|index| self.sets.get(index))
+    }
+
+    fn partial_for<'a>(
+        &'a self,
+        record: &'a Record,
+    ) -> impl Iterator<Item = (u32, RepositoryBits)> {
+        let sets = self.set_indexes(record).filter_map(|index| self.partial.get(index));
+        sets.flatten().map(|(asset, lacking)| (*asset, *lacking))
+    }
+}
+
+/// Returns the assets that are in no other repository, and those that are.
+fn in_repositories<'a>(
+    table: &Table,
+    names: impl Iterator<Item = &'a str>,
+) -> (Numbers, HashMap<u32, RepositoryBits>) {
+    let mut complete = Numbers::new();
+    let mut partial: HashMap<u32, RepositoryBits> = HashMap::new();
+
+    for name in names {
+        for number in table.in_repository(name) {
+            let own = table.asset(*number).waiver_repositories();
+            let position = own.iter().position(|repository| repository == name);
+            let Some(position) = position.filter(|_| own.len() <= WAIVER_REPOSITORIES_MAX) else {
+                continue;
+            };
+
+            let all = (1 << own.len()) - 1;
+            let lacking = partial.remove(number).unwrap_or(all) & !(1 << position);
+            if lacking == 0 {
+                complete.insert(*number);
+            } else {
+                partial.insert(*number, lacking);
+            }
+        }
+    }
+    (complete, partial)
 }
 
 fn ids(record: &Record) -> impl Iterator<Item = &String> {
@@ -84,25 +151,73 @@ impl Overlay {
         }
         if !is_same || have_assets_changed {
             let resolve = |it: &Arc<ActiveDecision>| {
-                Resolved::new(table, it.row.scope, Arc::clone(&it.coverage))
+                let closes = it.row.action.closes_findings();
+                let reach = if closes { Reach::EveryName } else { Reach::AnyName };
+                Resolved::new(table, it.row.scope, Arc::clone(&it.coverage), reach)
             };
             self.resolved = decisions.all.iter().map(resolve).collect();
         }
         self.decisions = decisions;
     }
 
+    pub(super) const fn decisions(&self) -> &Arc<ActiveDecisions> {
+        &self.decisions
+    }
+
     /// Returns the decisions about a record, newest first, each with a set of assets that it covers.
+    /// The assets that several decisions cover only together come last, under the newest of these.
     pub(super) fn about<'a>(
         &'a self,
         record: &'a Record,
-    ) -> impl Iterator<Item = (&'a Arc<ActiveDecision>, &'a Numbers)> {
+    ) -> impl Iterator<Item = (&'a Arc<ActiveDecision>, Cow<'a, Numbers>)> {
         let mut positions: Vec<usize> =
             ids(record).filter_map(|id| self.positions.get(id)).flatten().copied().collect();
         positions.sort_unstable();
         positions.dedup();
-        positions.into_iter().flat_map(move |position| {
-            let decision = &self.decisions.all[position];
-            self.resolved[position].sets_for(record).map(move |set| (decision, set))
-        })
+
+        let together = self.covered_together(record, &positions);
+        let alone = positions.into_iter().flat_map(move |position| {
+            self.resolved[position].sets_for(record).map(move |set| (position, Cow::Borrowed(set)))
+        });
+        let all =
+            alone.chain(together.into_iter().map(|(position, set)| (position, Cow::Owned(set))));
+        all.map(|(position, set)| (&self.decisions.all[position], set))
+    }
+
+    fn covered_together(&self, record: &Record, positions: &[usize]) -> BTreeMap<usize, Numbers> {
+        let mut together = BTreeMap::<usize, Numbers>::new();
+        if positions.is_empty() {
+            return together;
+        }
+
+        let mut assets: HashMap<u32, (usize, RepositoryBits)> = HashMap::new();
+        for position in positions {
+            for (asset, lacking) in self.resolved[*position].partial_for(record) {
+                assets.entry(asset).or_insert((*position, lacking)).1 &= lacking;
+            }
+        }
+
+        for (asset, (newest, _)) in assets.into_iter().filter(|(_, (_, lacking))| *lacking == 0) {
+            together.entry(newest).or_default().insert(asset);
+        }
+        together
+    }
+
+    /// Returns the assets in which a decision covers the record under at least one name.
+    pub(super) fn covered_by(&self, id: u64, record: &Record) -> Numbers {
+        let mut positions = ids(record).filter_map(|id| self.positions.get(id)).flatten();
+        let position = positions.find(|position| self.decisions.all[**position].row.id == id);
+        let Some(resolved) = position.map(|position| &self.resolved[*position]) else {
+            return Numbers::new();
+        };
+
+        let partly: Numbers = resolved.partial_for(record).map(|(asset, _)| asset).collect();
+        resolved.sets_for(record).fold(partly, |all, set| all | set)
+    }
+
+    /// Returns the subset of `assets` in which no decision closes the record.
+    pub(super) fn undecided(&self, record: &Record, assets: Numbers) -> Numbers {
+        let closing = self.about(record).filter(|(it, _)| it.row.action.closes_findings());
+        closing.fold(assets, |open, (_, closed)| open - &*closed)
     }
 }

@@ -35,8 +35,8 @@ impl PathLookup<'_> {
     async fn fill_asset(&self, rows: Vec<&mut FindingRow>) -> Result<(), Fault> {
         let asset = Arc::clone(&rows[0].asset);
         if !self.has_corrections {
-            let image = self.estate.image_of(self.account, &asset)?;
-            let sbom = self.estate.results.sbom_bytes(&image).await?;
+            let stored = self.estate.stored(self.account, &asset)?;
+            let sbom = self.estate.results.sbom_bytes(&*stored).await?;
             let records: Vec<_> = rows.iter().map(|row| Arc::clone(&row.record)).collect();
             if let Some(paths) = off_thread(move || Ok(unique_paths(&sbom, &records))).await? {
                 rows.into_iter().zip(paths).for_each(|(row, path)| row.path = path);

@@ -143,13 +143,15 @@ pub(super) fn run(selector: &Selector<'_>) -> FindingRows {
         query.is_newer_tag.map(|it| bases::rows(selector, &candidates, it)).unwrap_or_default();
     let rows = RowBuilder { selector, running, with_gaps: table.with_gaps() };
     let pager = Pager { query, candidates, rows };
-    let (rows, row_count) = match query.grouping {
+    let (mut rows, row_count) = match query.grouping {
         Grouping::Vulnerability => pager.by_key(|entry| entry.vulnerability),
         Grouping::Upgrade => pager.by_key(|entry| entry.package),
         Grouping::Asset => pager.by_asset(),
         Grouping::Team => pager.by_team(),
         Grouping::Finding => (pager.ungrouped(), tally.total()),
     };
+    super::upgrades::add(selector.cache, &mut rows);
+
     let exploited_images = exploited.intersection_len(&table.sets.images);
     FindingRows { rows, row_count, tally, exploited_images, bases, base_count }
 }

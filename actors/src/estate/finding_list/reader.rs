@@ -4,17 +4,19 @@ use super::asset::Asset;
 use super::cache::Cache;
 use super::candidates::{Candidate, Selector};
 use super::counts::Tally;
-use super::coverage::AssetCoverage;
+use super::coverage::{AssetCoverage, verdict_gap_text};
 use super::filter::{AssetFilter, FindingFilter};
 use super::query::FindingQuery;
 use super::record::Record;
-use crate::estate::{Estate, off_thread};
+use super::snapshot::{AssetSnapshot, FingerprintRules};
+use crate::estate::{Estate, StoredVerdict, off_thread};
 use crate::runtime::fault::Fault;
 use kedge_artifact::advisory::AdvisorySource as _;
 use kedge_artifact::time::Timestamp;
 use kedge_estate::Numbers;
 use kedge_model::tokens::AccountName;
-use std::collections::HashSet;
+use kedge_policy::Outcome;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -38,6 +40,16 @@ pub struct AssetState<'a> {
     pub has_gaps: bool,
     /// `None` if the base image is unknown, or if the caller may not see it.
     pub base: Option<&'a Asset>,
+}
+
+impl AssetState<'_> {
+    /// Returns the outcome that lists show for one of the asset's verdicts. A pass counts only while
+    /// the asset's findings are known.
+    #[must_use]
+    pub fn outcome(&self, verdict: Option<&StoredVerdict>) -> Outcome {
+        let outcome = verdict.map_or(Outcome::Incomplete, |it| it.outcome(self.has_gaps));
+        if self.progress == Progress::Checked { outcome } else { outcome.max(Outcome::Incomplete) }
+    }
 }
 
 /// The open findings of one or more assets.
@@ -141,15 +153,40 @@ impl<'a> AssetReader<'a> {
         AssetCoverage::new(self.cache, self.filter, &self.scope)
     }
 
-    /// Describes the parts of a checked asset that were not checked.
+    /// Describes the gaps in the findings of a checked asset, and in one of its verdicts.
     #[must_use]
-    pub fn gaps(&self, state: &AssetState<'_>) -> Vec<String> {
+    pub fn gaps(&self, state: &AssetState<'_>, verdict: Option<&StoredVerdict>) -> Vec<String> {
+        let mut gaps = self.finding_gaps(state);
+
+        // The verdict has only the codes of the same gaps.
+        let has_texts = !gaps.is_empty();
+        let codes = verdict.and_then(|verdict| verdict.gaps.as_ref()).into_iter().flatten();
+        let others = codes.filter(|code| !has_texts || code.starts_with("policy_"));
+        gaps.extend(others.map(|code| verdict_gap_text(code)));
+        gaps
+    }
+
+    fn finding_gaps(&self, state: &AssetState<'_>) -> Vec<String> {
         if !state.has_gaps {
             return Vec::new();
         }
         let own = self.cache.table.gaps.iter().filter(|(_, set)| set.contains(state.number));
         let unread = state.asset.has_unread_files.then(|| "incomplete analysis".to_owned());
         own.map(|(gap, _)| gap.clone()).chain(unread).collect()
+    }
+
+    /// Returns what is needed to determine whether the verdicts of these assets are outdated. The
+    /// result has the order of `assets`.
+    #[must_use]
+    pub fn snapshots(
+        &self,
+        assets: &[AssetState<'_>],
+        rules: &FingerprintRules,
+    ) -> Vec<AssetSnapshot> {
+        let numbers: Numbers = assets.iter().map(|state| state.number).collect();
+        let all: HashMap<u32, _> =
+            numbers.iter().zip(self.cache.snapshots(&numbers, rules)).collect();
+        assets.iter().map(|state| all[&state.number].clone()).collect()
     }
 
     /// Counts the matching findings of each asset. The result has the order of `assets`.

@@ -1,11 +1,11 @@
 //! Records: findings without the details of any one asset.
 
-use crate::checks::decisions::listed_id;
 use kedge_artifact::advisory::{FixState, SeverityRank};
 use kedge_artifact::finding::{Finding, Matches, Suppressed};
 use kedge_artifact::package::PackageKind;
 use kedge_artifact::time::Timestamp;
-use kedge_model::first_seen::Urgency;
+use kedge_model::first_seen::{FindingKey, Urgency};
+use kedge_policy::fingerprint::RuleInput;
 use kedge_version::Scheme;
 use std::cmp::Ordering;
 
@@ -29,7 +29,8 @@ impl State {
     /// The states of a finding in its own asset, which excludes [`Self::Fixed`].
     pub const ALL: [Self; 4] = [Self::Open, Self::Accepted, Self::NotAffected, Self::Suppressed];
 
-    fn of_rule(rule: &str) -> Self {
+    #[must_use]
+    pub fn of_rule(rule: &str) -> Self {
         match rule {
             "accepted_risk" => Self::Accepted,
             "vex_not_affected" | "vex_fixed" => Self::NotAffected,
@@ -69,6 +70,7 @@ pub struct Record {
     pub(super) scope: String,
     /// Name of the version scheme.
     scheme: String,
+    pub(super) rule_input: RuleInput,
 }
 
 /// The urgency of a finding. A greater value is more urgent.
@@ -93,7 +95,7 @@ pub(super) fn stated<'a>(
 
 impl Record {
     pub(super) fn new((finding, suppression): Stated<'_>) -> Self {
-        let id = listed_id(finding);
+        let id = finding.display_id();
         let ids = finding.aliases.iter().chain(&finding.cves).chain([&finding.vulnerability]);
         let mut aliases: Vec<String> = ids.filter(|other| *other != id).cloned().collect();
         aliases.sort_unstable();
@@ -121,6 +123,7 @@ impl Record {
             published: finding.published,
             scope: finding.scope.label(),
             scheme: scheme.clone(),
+            rule_input: RuleInput::of(finding),
         }
     }
 
@@ -141,6 +144,11 @@ impl Record {
 
     pub(super) fn ids(&self) -> impl Iterator<Item = &String> {
         std::iter::once(&self.id).chain(&self.aliases)
+    }
+
+    /// Returns the keys under which the finding may have been recorded before its ID changed.
+    pub(super) fn former_keys(&self) -> impl Iterator<Item = FindingKey> {
+        self.aliases.iter().map(|id| FindingKey::new(id, self.kind, &self.package))
     }
 
     pub(super) fn is_about(&self, id: &str) -> bool {

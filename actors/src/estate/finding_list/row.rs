@@ -35,6 +35,8 @@ pub struct FindingRow {
     pub ticket: Option<Arc<ActiveDecision>>,
     /// For an upgrade, the highest fixed version in the group. Otherwise that of `record`.
     pub fixed_in: String,
+    /// The version to advise; see [`super::upgrades`].
+    pub upgrade_to: String,
     pub dates: RowDates,
     pub tally: Tally,
     pub vulnerability_count: u64,
@@ -179,6 +181,7 @@ impl<'a> RowBuilder<'a> {
             assignment: latest(|action| matches!(action, Action::Assign(_))),
             ticket: latest(|action| matches!(action, Action::Ticket(_))),
             fixed_in: record.fixed_in.clone(),
+            upgrade_to: String::new(),
             dates,
             tally,
             vulnerability_count: 1,

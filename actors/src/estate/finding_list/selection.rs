@@ -4,7 +4,8 @@ use super::cache::Cache;
 use super::candidates::{Candidate, Selector};
 use super::details::prefix;
 use super::filter::{AssetFilter, FindingFilter};
-use super::overlay::Resolved;
+use super::overlay::{Reach, Resolved};
+use super::places::{Places, in_order};
 use super::query::FindingQuery;
 use super::record::State;
 use crate::checks::decisions::CoverageIndex;
@@ -13,7 +14,6 @@ use kedge_artifact::package::PackageKind;
 use kedge_estate::Numbers;
 use kedge_model::decision::{Coverage, Scope, Subject};
 use kedge_model::evaluation::Action;
-use kedge_model::team::NO_TEAM;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
@@ -61,7 +61,8 @@ impl FindingTotals {
             let count = containers.get(&asset.digest).copied().unwrap_or(0);
             totals.running_count += u64::from(count > 0);
             totals.container_count += count;
-            totals.blocked_count += u64::from(asset.verdict == Some(Action::Stop));
+            totals.blocked_count +=
+                u64::from(asset.verdict().is_some_and(|it| it.action == Action::Stop));
         }
         let teams = cache.teams.sets.iter().filter(|(_, set)| !set.is_disjoint(&all));
         totals.teams = teams.map(|(team, _)| team.to_string()).collect();
@@ -78,6 +79,12 @@ pub struct Proposal {
     pub covered: FindingTotals,
     /// Number of selected findings that are left out, because a decision cannot close them.
     pub closed_count: u64,
+    /// Repositories that are covered only because a selected image is also in them.
+    pub added_repositories: BTreeSet<String>,
+    /// Repositories that a selected image is also in, but that are not covered.
+    pub omitted_repositories: BTreeSet<String>,
+    /// The teams of all repositories of the selected images that are in several.
+    pub shared_teams: BTreeSet<String>,
 }
 
 /// `closes_findings` leaves out the findings that are closed by something other than a decision.
@@ -88,7 +95,8 @@ pub(super) fn propose(selector: &Selector<'_>, scope: Scope, closes_findings: bo
     };
     let candidates = selector.candidates();
     let eligible = || candidates.iter().filter(is_eligible);
-    let coverage = coverage(cache, eligible(), scope);
+    let mut places = Places::new(cache, query, scope);
+    let coverage = coverage(&mut places, eligible(), scope);
     let AssetFilter { containers, .. } = &query.assets;
     let selected = FindingTotals::new(cache, containers, eligible().map(|it| (it, it.assets())));
     let all: u64 = candidates.iter().filter(|it| it.is_selected).map(|it| it.count).sum();
@@ -103,8 +111,8 @@ pub(super) fn propose(selector: &Selector<'_>, scope: Scope, closes_findings: bo
     };
     let mut wider = Selector::new(cache, &everything, HashSet::new());
     wider.scope |= eligible().fold(Numbers::new(), |all, it| all | it.assets());
-    let resolved =
-        Resolved::new(&cache.table, scope, Arc::new(CoverageIndex::new(coverage.clone())));
+    let index = Arc::new(CoverageIndex::new(coverage.clone()));
+    let resolved = Resolved::new(&cache.table, scope, index, Reach::AnyName);
     let others = wider.candidates();
     let covered = others.iter().filter(|it| is_eligible(it) || it.state == State::Open).map(|it| {
         let sets = resolved.sets_for(&it.entry.record);
@@ -112,11 +120,20 @@ pub(super) fn propose(selector: &Selector<'_>, scope: Scope, closes_findings: bo
     });
     let closed_count = all - selected.finding_count();
     let covered = FindingTotals::new(cache, containers, covered);
-    Proposal { coverage, selected, covered, closed_count }
+    let (added_repositories, omitted_repositories) = places.other_repositories();
+    Proposal {
+        coverage,
+        selected,
+        covered,
+        closed_count,
+        added_repositories,
+        omitted_repositories,
+        shared_teams: places.shared_teams,
+    }
 }
 
 fn coverage<'a>(
-    cache: &Cache,
+    places: &mut Places<'_>,
     candidates: impl Iterator<Item = &'a Candidate<'a>>,
     scope: Scope,
 ) -> Coverage {
@@ -127,7 +144,6 @@ fn coverage<'a>(
         let key = (record.id.as_str(), record.kind, record.package.as_str(), version);
         *subjects.entry(key).or_default() |= candidate.assets();
     }
-    let mut places = Places { cache, scope, indexes: HashMap::new(), of_teams: HashMap::new() };
     let mut sets: HashMap<Vec<u32>, usize> = HashMap::new();
     let mut coverage = Coverage::default();
     for ((vulnerability, kind, package, version), assets) in subjects {
@@ -141,63 +157,6 @@ fn coverage<'a>(
         });
     }
     coverage.sets = in_order(sets);
-    coverage.places = in_order(places.indexes);
+    coverage.places = in_order(places.indexes.clone());
     coverage
-}
-
-fn in_order<K, V: Ord>(indexes: HashMap<K, V>) -> Vec<K> {
-    let mut all: Vec<(K, V)> = indexes.into_iter().collect();
-    all.sort_unstable_by(|(_, a), (_, b)| a.cmp(b));
-    all.into_iter().map(|(key, _)| key).collect()
-}
-
-/// Numbers the places of a coverage.
-struct Places<'a> {
-    cache: &'a Cache,
-    scope: Scope,
-    indexes: HashMap<String, u32>,
-    of_teams: HashMap<&'a str, Numbers>,
-}
-
-impl Places<'_> {
-    fn of(&mut self, assets: &Numbers) -> Numbers {
-        match self.scope {
-            Scope::Account => Numbers::new(),
-            Scope::Asset | Scope::Repository => self.own(assets),
-            Scope::Team => {
-                let mut places = Numbers::new();
-                let teams = self.cache.teams.sets.iter();
-                for (team, set) in teams.filter(|(_, set)| !set.is_disjoint(assets)) {
-                    if &**team == NO_TEAM {
-                        places |= self.own(&(set & assets));
-                        continue;
-                    }
-                    if !self.of_teams.contains_key(&**team) {
-                        // An old image must not add a repository that now belongs to another team.
-                        let latest = self.cache.table.subset(set, |asset| asset.is_latest);
-                        let all = self.own(&latest);
-                        self.of_teams.insert(team, all);
-                    }
-                    places |= self.own(&(set & assets)) | &self.of_teams[&**team];
-                }
-                places
-            }
-        }
-    }
-
-    /// Returns the digests or the repositories of these assets.
-    fn own(&mut self, assets: &Numbers) -> Numbers {
-        let mut places = Numbers::new();
-        for asset in assets.iter().map(|number| self.cache.table.asset(number)) {
-            let names = match self.scope == Scope::Asset {
-                true => vec![asset.digest.to_string()],
-                false => asset.repositories.clone(),
-            };
-            for name in names {
-                let next = u32::try_from(self.indexes.len()).expect("assets have 32-bit numbers");
-                places.insert(*self.indexes.entry(name).or_insert(next));
-            }
-        }
-        places
-    }
 }

@@ -58,6 +58,8 @@ struct Present {
     first_seen: FirstSeen,
     urgency: Urgency,
     assets: Vec<Digest>,
+    /// Set only for a finding without a sighting.
+    former_keys: Vec<FindingKey>,
 }
 
 /// The state of one repository.
@@ -72,6 +74,7 @@ struct Repository {
 
 #[derive(Clone, Copy)]
 pub(super) struct Clock {
+    /// Does not follow a brief jump backward.
     pub(super) now: Timestamp,
     /// Lags after a jump or a downtime, so it is used only for deleting.
     pub(super) guarded: Timestamp,
@@ -118,7 +121,13 @@ pub(super) fn compare(
                 let Some(repository) = repositories.get_mut(name.as_str()) else { continue };
                 let first_seen =
                     FirstSeen::unrecorded(asset, record, repository.known.is_some(), clock.now);
-                let new = || Present { first_seen, urgency, assets: Vec::new() };
+                let new = || {
+                    let known = repository.known.as_deref().unwrap_or_default();
+                    let may_be_renamed = !known.is_empty()
+                        && known.binary_search_by_key(&entry.key, |it| it.key).is_err();
+                    let former_keys = record.former_keys().take_while(|_| may_be_renamed).collect();
+                    Present { first_seen, urgency, assets: Vec::new(), former_keys }
+                };
                 let present = repository.present.entry(entry.key).or_insert_with(new);
                 present.first_seen = present.first_seen.min(first_seen);
                 present.urgency = present.urgency.or(urgency);
@@ -138,11 +147,39 @@ pub(super) fn compare(
     Ok(!(changed.is_empty() && names.is_empty()))
 }
 
+/// Moves the history of a finding whose advisory got another ID, such as its CVE ID, to the new key.
+/// The finding is then neither fixed nor new. Returns the new keys.
+fn rename(
+    known: &mut Vec<Sighting>,
+    present: &BTreeMap<FindingKey, Present>,
+    update: &mut Update,
+) -> BTreeSet<FindingKey> {
+    let mut renamed = Vec::new();
+    for (key, Present { former_keys, .. }) in present {
+        let unused = former_keys.iter().filter(|former| !present.contains_key(former));
+        let positions = unused.filter_map(|it| known.binary_search_by_key(it, |old| old.key).ok());
+        let former: Vec<Sighting> = positions.map(|position| known[position]).collect();
+
+        update.removed.extend(former.iter().map(|old| old.key));
+        let earliest = former.into_iter().min_by_key(|old| old.first_seen);
+        renamed.extend(earliest.map(|old| Sighting { key: *key, ..old }));
+    }
+
+    update.removed.sort_unstable();
+    update.removed.dedup();
+    known.retain(|old| update.removed.binary_search(&old.key).is_err());
+    known.extend(&renamed);
+    renamed.into_iter().map(|sighting| sighting.key).collect()
+}
+
 fn reconcile(name: &str, repository: Repository, clock: Clock, changes: &mut SightingChanges) {
     let Clock { now, guarded } = clock;
     let Repository { known, mut present, has_assets, is_complete } = repository;
-    let (is_tracked, known) = (known.is_some(), known.unwrap_or_default());
+    let is_tracked = known.is_some();
+    let mut known = known.unwrap_or_default();
     let mut update = Update { repository: name.to_owned(), ..Update::default() };
+    let renamed = rename(&mut known, &present, &mut update);
+
     for old in &known {
         let Some(Present { urgency, assets, .. }) = present.remove(&old.key) else {
             match old.gone_at.map(Timestamp::from) {
@@ -166,13 +203,13 @@ fn reconcile(name: &str, repository: Repository, clock: Clock, changes: &mut Sig
         // A time in the future was recorded by a clock that was ahead.
         let first_seen = old.first_seen.min(now.into());
         let new = Sighting { first_seen, gone_at: None, urgency: after, ..*old };
-        update.put.extend((new != *old).then_some(new));
+        update.put.extend((new != *old || renamed.contains(&new.key)).then_some(new));
         if novelty != Novelty::default() {
             changes.news.push((old.key, novelty, assets));
         }
     }
     let room = SIGHTINGS_PER_REPOSITORY_MAX.saturating_sub(known.len());
-    for (key, Present { first_seen, urgency, assets }) in present.into_iter().take(room) {
+    for (key, Present { first_seen, urgency, assets, .. }) in present.into_iter().take(room) {
         let FirstSeen { at, is_estimate } = first_seen;
         update.put.push(Sighting { key, first_seen: at, is_estimate, gone_at: None, urgency });
         if !is_estimate {
@@ -205,6 +242,10 @@ mod tests {
         FindingKey::new("CVE-2030-1", PackageKind::Deb, "openssl")
     }
 
+    fn former_key() -> FindingKey {
+        FindingKey::new("GHSA-2222-3333-4444", PackageKind::Deb, "openssl")
+    }
+
     const HIGH: Urgency = Urgency {
         severity: SeverityRank::High,
         is_exploited: false,
@@ -231,7 +272,8 @@ mod tests {
     ) -> SightingChanges {
         let present = present.map(|(urgency, is_estimate)| {
             let first_seen = FirstSeen { at: day(200).into(), is_estimate };
-            (key(), Present { first_seen, urgency, assets: vec![Digest::of(b"image")] })
+            let assets = vec![Digest::of(b"image")];
+            (key(), Present { first_seen, urgency, assets, former_keys: vec![former_key()] })
         });
         let (has_assets, present) = (present.is_some(), present.into_iter().collect());
         let repository =
@@ -254,6 +296,16 @@ mod tests {
     fn a_rebuild_changes_nothing() {
         let changes = run(Some(known(None)), Some((HIGH, false)), true);
         assert!(changes.updates.is_empty() && changes.news.is_empty());
+    }
+
+    #[test]
+    fn a_new_id_keeps_the_history_and_is_not_announced() {
+        let former = Sighting { key: former_key(), ..known(None) };
+        let changes = run(Some(former), Some((HIGH, false)), true);
+
+        assert_eq!(changes.updates[0].put, [known(None)]);
+        assert_eq!(changes.updates[0].removed, [former_key()]);
+        assert!(changes.news.is_empty());
     }
 
     #[test]

@@ -3,11 +3,13 @@
 use super::asset::{Asset, AssetKind};
 use super::dates::Dates;
 use super::record::Record;
+use super::snapshot::Fingerprints;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::package::PackageKind;
 use kedge_estate::Numbers;
 use kedge_model::exception::Scope;
 use kedge_model::first_seen::FindingKey;
+use parking_lot::Mutex;
 use std::collections::{BTreeMap, HashMap};
 use std::hash::Hash;
 use std::sync::Arc;
@@ -36,6 +38,8 @@ pub(super) struct Table {
     pub(super) compared_running: Numbers,
     /// The checked assets with packages that were not matched, by cause.
     pub(super) gaps: BTreeMap<String, Numbers>,
+    /// Queries add to them while they share the table.
+    pub(super) fingerprints: Mutex<Fingerprints>,
     /// The assets that could not be matched, with the error.
     pub(super) failed: BTreeMap<u32, String>,
 }
@@ -211,6 +215,7 @@ impl Table {
         {
             *set -= &assets;
         }
+        self.fingerprints.get_mut().known -= &assets;
         self.gaps.values_mut().for_each(|set| *set -= &assets);
         for entry in &mut self.entries {
             entry.copies.iter_mut().for_each(|set| *set -= &assets);

@@ -95,6 +95,17 @@ impl Teams {
         self.sets.retain(|_, set| !set.is_empty());
     }
 
+    /// Returns the team that an asset would have if it were in only one of its repositories.
+    pub(super) fn in_repository(
+        &self,
+        asset: &Asset,
+        repository: &str,
+        details: &Details,
+    ) -> String {
+        let team = self.first_match(&asset.only_in(repository), details);
+        team.map_or_else(|| NO_TEAM.to_owned(), |(team, _)| team)
+    }
+
     fn first_match(&self, asset: &Asset, details: &Details) -> Option<(String, usize)> {
         let namespaces = self.namespaces.get(&asset.digest).map_or(&[][..], Vec::as_slice);
         for (position, rule) in self.rules.iter().enumerate() {

@@ -2,7 +2,6 @@
 
 use super::coverage::AssetCoverage;
 use super::filter::AssetFilter;
-use super::overlay::Resolved;
 use super::query::FindingQuery;
 use super::selection::{self, Proposal};
 use super::sightings::{self, Clock, CurrentAssets, SightingChanges};
@@ -12,6 +11,7 @@ use crate::estate::{Estate, off_thread};
 use crate::limits::{INDEX_WAIT_TIMEOUT, SIGHTING_CHANGES_AT_A_TIME};
 use crate::runtime::fault::Fault;
 use kedge_artifact::digest::Digest;
+use kedge_artifact::time::Timestamp;
 use kedge_model::decision::{Coverage, Decision, Scope};
 use kedge_model::team::TeamRule;
 use kedge_model::tokens::AccountName;
@@ -48,32 +48,6 @@ impl Estate {
 
     pub async fn load_coverage(&self, decision: &Decision) -> Result<CoverageIndex, Fault> {
         CoverageIndex::load(&self.indexer.shared, decision).await
-    }
-
-    /// Returns the selected images with a finding that the decision covers, whatever its status.
-    pub async fn covered_images(
-        &self,
-        decision: &Decision,
-        assets: &AssetFilter,
-    ) -> Result<Vec<Digest>, Fault> {
-        let (scope, coverage) = (decision.scope, Arc::new(self.load_coverage(decision).await?));
-        let (cache, _) = self.completed(&decision.account, assets).await?;
-        // Any asset that is not matched yet may be covered.
-        let mut covered = cache.pending(&cache.needed(assets));
-        off_thread(move || {
-            let table = &cache.table;
-            let resolved = Resolved::new(table, scope, coverage);
-            for entry in &table.entries {
-                for (set, own) in
-                    resolved.sets_for(&entry.record).zip(entry.copies.first().into_iter().cycle())
-                {
-                    covered |= set & own;
-                }
-            }
-            let images = covered & &table.sets.images;
-            Ok(images.iter().map(|number| table.asset(number).digest).collect())
-        })
-        .await
     }
 
     /// Reports how the stored rules, or other rules, assign the selected assets.
@@ -117,6 +91,7 @@ impl Estate {
             let mut cache = self.cache(account).await;
             let (shared, account) = (Arc::clone(&self.indexer.shared), account.clone());
             let assets = assets.clone();
+            let clock = Clock { now: self.steady_now()?, guarded: shared.guarded_now()? };
             let compare = move || {
                 let running = assets.running_assets(&cache.table);
                 let current = CurrentAssets { all: assets.current(&cache.table), running };
@@ -126,7 +101,6 @@ impl Estate {
                         .handle
                         .read(|it| kedge_state::first_seen::of_repository(it, &account, name))
                 };
-                let clock = Clock { now: shared.now(), guarded: shared.guarded_now()? };
                 let table = &mut cache.table;
                 let has_more =
                     sightings::compare(table, (&current, empty), read, clock, &mut changes)?;
@@ -136,6 +110,12 @@ impl Estate {
         }
         changes.has_more = has_more;
         Ok(changes)
+    }
+
+    fn steady_now(&self) -> Result<Timestamp, Fault> {
+        let shared = &self.indexer.shared;
+        let last_known = shared.handle.read(kedge_state::clock::last_known)?;
+        Ok(self.clock.lock().read(shared.now(), std::time::Instant::now(), last_known))
     }
 
     /// Makes [`Self::sighting_changes`] compare all repositories again.

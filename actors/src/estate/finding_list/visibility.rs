@@ -3,7 +3,7 @@
 use super::asset::Asset;
 use super::cache::Cache;
 use super::filter::AssetFilter;
-use super::overlay::Resolved;
+use super::overlay::{Reach, Resolved};
 use crate::estate::{Estate, off_thread};
 use crate::runtime::fault::Fault;
 use kedge_model::decision::Decision;
@@ -53,7 +53,7 @@ impl Estate {
         let cache = self.assigned(&decision.account, &filter).await?;
         off_thread(move || {
             let others = filter.current(&cache.table) - filter.select(&cache);
-            Ok(Resolved::new(&cache.table, scope, coverage).reaches(&others))
+            Ok(Resolved::new(&cache.table, scope, coverage, Reach::AnyName).reaches(&others))
         })
         .await
     }

@@ -11,13 +11,15 @@ fn facts(number: u8, tags: &[&str], old_tags: &[&str]) -> Facts {
         created_at: Timestamp(i64::from(number % 5)),
         analysis: AnalysisState::Analyzed,
         verdict: Some(Action::Stop),
-        former_verdict: None,
+        verdicts: Vec::new(),
         distro: "debian:12".into(),
         tags: owned(tags),
         old_tags: owned(old_tags),
+        running_tags: Vec::new(),
         annotations: vec![("team".into(), "blue".into())],
         content: None,
         has_documents: false,
+        is_looked_up: false,
     }
 }
 

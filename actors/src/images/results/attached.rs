@@ -10,7 +10,7 @@ use crate::runtime::shared::{Shared, blocking};
 use kedge_artifact::attestation::Kind;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::sbom::Sbom;
-use kedge_model::image::Image;
+use kedge_model::asset::StoredAsset;
 use kedge_model::signature::VerifiedDocument;
 use kedge_sbom::attached::{self, UNREADABLE, USED};
 use kedge_sbom::native;
@@ -24,12 +24,12 @@ use std::sync::Arc;
 pub(crate) struct AttachedDocuments(Vec<VerifiedDocument>);
 
 impl AttachedDocuments {
-    pub(crate) fn read(view: &dyn View, image: &Image) -> Result<Self, StateError> {
-        signature::documents(view, &image.account, &image.digest).map(Self)
+    pub(crate) fn read(view: &dyn View, asset: &dyn StoredAsset) -> Result<Self, StateError> {
+        signature::documents(view, asset.account(), &asset.digest()).map(Self)
     }
 
-    pub(crate) fn of(shared: &Shared, image: &Image) -> Result<Self, StateError> {
-        shared.handle.read(|view| Self::read(view, image))
+    pub(crate) fn of(shared: &Shared, asset: &dyn StoredAsset) -> Result<Self, StateError> {
+        shared.handle.read(|view| Self::read(view, asset))
     }
 
     pub(crate) const fn is_empty(&self) -> bool {

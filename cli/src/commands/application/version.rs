@@ -176,7 +176,9 @@ pub(super) async fn artifacts(
     match command {
         ArtifactCommand::Add { selected, kind, artifact } => {
             let artifact = match kind.as_str() {
-                "image" => Artifact::Image(image::digest(session, client, &artifact).await?),
+                "image" => {
+                    Artifact::Image(image::names::named_digest(session, client, &artifact).await?)
+                }
                 _ => Artifact::Source(source::id_or_commit(client, &artifact).await?),
             };
             show(session, &selected.output, &attach(client, selected.names, artifact).await?)
@@ -231,7 +233,30 @@ async fn attach(
         Artifact::Image(digest) => body.images.push(digest),
         Artifact::Source(id) => body.sources.push(id),
     }
-    Ok(client.call(ComposeVersion { application, version, body }).await?)
+    compose(client, ComposeVersion { application, version, body }).await
+}
+
+/// Nodes before 0.18.0 reject `NAME:TAG@DIGEST`, and get only the digests.
+pub(super) async fn compose(
+    client: &Client,
+    ComposeVersion { application, version, mut body }: ComposeVersion,
+) -> Result<VersionComposition, Failure> {
+    let call = |body| {
+        client.call(ComposeVersion {
+            application: application.clone(),
+            version: version.clone(),
+            body,
+        })
+    };
+    match call(body.clone()).await.map_err(Failure::from) {
+        Err(failure) if failure.message.contains("image_digest: ") => {}
+        result => return result,
+    }
+
+    for image in &mut body.images {
+        image.drain(..image.rfind('@').map_or(0, |at| at + 1));
+    }
+    Ok(call(body).await?)
 }
 
 /// Adds an artifact to a version. Creates the application and the version if needed.

@@ -36,7 +36,13 @@ fn generation_cell(generation: Option<&FeedGeneration>) -> Cell {
 }
 
 /// Formats a feed's age, such as `npm (feed osv), fetched 20 days ago`.
-pub(crate) fn describe_age(age: &FeedAge) -> String {
+pub(crate) fn warn_if_stale(session: &Session, stale_feed: Option<&FeedAge>) {
+    if let Some(age) = stale_feed.map(describe_age) {
+        session.ui.warn(&format!("stale vulnerability data: {age}; see 'kedgectl feed drivers'"));
+    }
+}
+
+fn describe_age(age: &FeedAge) -> String {
     format!("{} (feed {}), fetched {}", age.scope, age.feed, text::age(age.fetched))
 }
 

@@ -164,7 +164,7 @@ pub(super) async fn decide(session: &Session, draft: Draft) -> Result<(), Failur
     let Draft { action, reason, detail, terms: Terms { scope, expires, target } } = draft;
     let Target { all, dry_run, output, filters } = target;
     let client = session.client()?;
-    let selection = select(session, &client, filters, all).await?;
+    let selection = select(session, &client, filters.for_decision(), all).await?;
     let body = DecisionPreviewRequest { selection: selection.clone(), action, scope: Some(scope) };
     let preview = client.call(PreviewDecision { body }).await?;
     let facts = preview_facts(&preview, scope, &expires);

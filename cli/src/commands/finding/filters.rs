@@ -14,6 +14,7 @@ use kedge_api::kedge::finding_list::{
 use kedge_artifact::advisory::SeverityRank;
 use kedge_client::Client;
 use serde::de::DeserializeOwned;
+use std::collections::BTreeSet;
 
 #[derive(Debug, Args)]
 pub(crate) struct Layout {
@@ -40,6 +41,12 @@ pub(crate) struct Filters {
 }
 
 impl Filters {
+    /// Makes an image's tag select its repository too.
+    pub(crate) const fn for_decision(mut self) -> Self {
+        self.asset_filters.is_for_decision = true;
+        self
+    }
+
     /// Returns the query, with the name of an asset resolved to its ID.
     pub(crate) async fn resolve(
         self,
@@ -172,6 +179,8 @@ pub(crate) struct AssetFilters {
     /// Select current assets, or include older digests and versions (default: current)
     #[arg(long, value_name = "SCOPE", value_parser = choice::<AssetScope>(&["current", "all"]))]
     assets: Option<AssetScope>,
+    #[arg(skip)]
+    is_for_decision: bool,
 }
 
 impl AssetFilters {
@@ -185,16 +194,24 @@ impl AssetFilters {
             // The name of an uploaded SBOM may contain a comma.
             let is_one = names.matches('@').count() == 1 && !names.contains(':');
             let mut ids = Vec::new();
+            let mut repositories = BTreeSet::new();
             let all: Vec<&str> =
                 if is_one { vec![names.as_str()] } else { names.split(',').collect() };
             for name in all {
-                ids.push(match name.contains('@') && !name.contains("@sha256:") {
-                    true => source::id(client, name).await?,
-                    false if is_uuid(name) => name.to_owned(),
-                    false => image::digest(session, client, name).await?,
-                });
+                let (repository, id) = match name.contains('@') && !name.contains("@sha256:") {
+                    true => (None, source::id(client, name).await?),
+                    false if is_uuid(name) => (None, name.to_owned()),
+                    false => image::names::repository_and_digest(session, client, name).await?,
+                };
+                repositories.insert(repository);
+                ids.push(id);
             }
             *names = ids.join(",");
+
+            // The same digest may be in other repositories, which a decision must not cover.
+            if self.is_for_decision && self.repository.is_none() && repositories.len() == 1 {
+                self.repository = repositories.pop_first().flatten();
+            }
         }
         if let Some(name) = &mut self.base {
             *name = image::digest(session, client, name).await?;

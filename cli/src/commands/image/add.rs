@@ -91,7 +91,8 @@ pub(crate) async fn add(session: &Session, args: AddArgs) -> Result<Exit, Failur
     };
     let artifact = Artifact::Image(image.image_digest.to_string());
     if let Some(names) = &args.application {
-        version::associate(session, &client, names, &artifact).await?;
+        let member = Artifact::Image(super::names::with_name(&args.image, &image));
+        version::associate(session, &client, names, &member).await?;
     }
     let image = if args.wait || !args.get.is_empty() {
         follow(session, &client, &image.image_digest.to_string(), args.timeout).await?
@@ -101,7 +102,7 @@ pub(crate) async fn add(session: &Session, args: AddArgs) -> Result<Exit, Failur
     if args.get.iter().all(|spec| spec.file.is_some()) {
         show(session, &args.output, &image)?;
     }
-    let tag = super::verdict::tag_to_evaluate(&args.image, &Some(super::tag(&image)));
+    let tag = super::names::name_to_evaluate(&args.image, &image);
     documents::get(session, &client, &artifact, &tag, &args.get).await?;
     Ok(Exit::Ok)
 }

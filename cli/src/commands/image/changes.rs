@@ -36,7 +36,8 @@ impl Change {
     }
 
     fn of_finding(finding: FindingChange, change: &str) -> Self {
-        let name = format!("{} ({})", finding.vulnerability, finding.severity);
+        let id = finding.cve.as_ref().unwrap_or(&finding.vulnerability);
+        let name = format!("{} ({})", id, finding.severity);
         let package = format!("{} {}", finding.package, finding.version);
         let (from, to) = match change {
             "new" => (String::new(), package),

@@ -1,13 +1,13 @@
 //! `image explain`.
 
-use super::digest;
+use super::names::repository_and_digest;
 use crate::Session;
 use crate::commands::explain::format_explanation;
 use crate::exit::{Exit, Failure};
 use crate::output::list::{ListOutput, column, wraps};
 use crate::output::table::plain;
 use clap::Args;
-use kedge_api::kedge::findings::{Absence, ExplainVulnerability, Explanation};
+use kedge_api::kedge::findings::{Absence, ExplainQuery, ExplainVulnerability, Explanation};
 use std::fmt::Write;
 
 #[derive(Debug, Args)]
@@ -23,11 +23,22 @@ pub(crate) struct ExplainArgs {
 /// Explains why a vulnerability is reported, suppressed or absent.
 pub(crate) async fn run(session: &Session, args: ExplainArgs) -> Result<Exit, Failure> {
     let client = session.client()?;
-    let image_digest = digest(session, &client, &args.image).await?;
+    let (repository, image_digest) = repository_and_digest(session, &client, &args.image).await?;
     let vulnerability = args.vulnerability;
-    let answer = client.call(ExplainVulnerability { image_digest, vulnerability }).await?;
-    if args.output.is_plain() {
-        session.out.print(text(&answer).as_bytes())?;
+    let query = ExplainQuery { repository };
+    let answer = client.call(ExplainVulnerability { image_digest, vulnerability, query }).await?;
+    show(session, &args.output, &answer, "image")
+}
+
+/// `noun` is the kind of asset.
+pub(crate) fn show(
+    session: &Session,
+    output: &ListOutput,
+    answer: &Explanation,
+    noun: &str,
+) -> Result<Exit, Failure> {
+    if output.is_plain() {
+        session.out.print(text(answer, noun).as_bytes())?;
         return Ok(Exit::Ok);
     }
     let columns = [
@@ -36,11 +47,11 @@ pub(crate) async fn run(session: &Session, args: ExplainArgs) -> Result<Exit, Fa
         wraps("TEXT", |row: &Absence| row.text.as_str().into()),
         column("RECORD", |row: &Absence| row.record.as_str().into()),
     ];
-    args.output.list_in(session.out, "Explanation", &answer, &answer.absences, &columns)?;
+    output.list_in(session.out, "Explanation", answer, &answer.absences, &columns)?;
     Ok(Exit::Ok)
 }
 
-fn text(answer: &Explanation) -> String {
+fn text(answer: &Explanation, noun: &str) -> String {
     let mut text = String::new();
     for finding in &answer.findings {
         text.push_str(&format_explanation(finding));
@@ -50,7 +61,7 @@ fn text(answer: &Explanation) -> String {
         let _ = writeln!(text, "  suppressed    {}: {}\n", taken.rule, plain(&taken.reason));
     }
     if answer.findings.is_empty() && answer.suppressed.is_empty() {
-        let _ = writeln!(text, "{} is not reported for this image:", plain(&answer.vulnerability));
+        let _ = writeln!(text, "{} is not reported for this {noun}:", plain(&answer.vulnerability));
     } else if !answer.absences.is_empty() {
         text.push_str("not reported for:\n");
     }

@@ -1,13 +1,15 @@
-//! Applies ignore files to the findings of an image on a node.
+//! Applies ignore files to the findings of an image or a source on a node.
 
 use crate::Session;
+use crate::commands::documents::Artifact;
 use crate::commands::scan::ignore::IgnoreFile;
 use crate::commands::scan::subject::{Copies, Subject};
 use crate::exit::Failure;
 use kedge_api::NONE_TEXT;
 use kedge_api::anchore::content::GetImageSbomNativeJson;
+use kedge_api::anchore::sources::GetSourceSbomNativeJson;
 use kedge_api::anchore::vulnerabilities::ImagePackageVulnerability;
-use kedge_api::kedge::findings::GetImageFindings;
+use kedge_api::kedge::findings::{FindingsQuery, GetImageFindings, GetSourceFindings};
 use kedge_artifact::sbom::Sbom;
 use kedge_client::Client;
 use std::collections::HashSet;
@@ -19,17 +21,23 @@ use std::collections::HashSet;
 pub(super) async fn remove(
     session: &Session,
     client: &Client,
-    digest: &str,
+    artifact: &Artifact,
     files: &[IgnoreFile],
     rows: &mut Vec<ImagePackageVulnerability>,
 ) -> Result<(), Failure> {
     if files.is_empty() {
         return Ok(());
     }
-    let operation = GetImageFindings { image_digest: digest.to_owned(), query: Default::default() };
-    let all = client.call(operation).await?;
+
+    let query = FindingsQuery::default();
+    let all = match artifact.clone() {
+        Artifact::Image(image_digest) => {
+            client.call(GetImageFindings { image_digest, query }).await?
+        }
+        Artifact::Source(source_id) => client.call(GetSourceFindings { source_id, query }).await?,
+    };
     let sbom = match files.iter().any(IgnoreFile::uses_paths) {
-        true => Some(fetch_sbom(client, digest).await?),
+        true => Some(fetch_sbom(client, artifact).await?),
         false => None,
     };
     let copies = sbom.as_ref().map(Copies::of).unwrap_or_default();
@@ -52,8 +60,15 @@ pub(super) async fn remove(
     Ok(())
 }
 
-async fn fetch_sbom(client: &Client, digest: &str) -> Result<Sbom, Failure> {
-    let bytes = client.bytes(GetImageSbomNativeJson { image_digest: digest.to_owned() }).await?;
+async fn fetch_sbom(client: &Client, artifact: &Artifact) -> Result<Sbom, Failure> {
+    let bytes = match artifact.clone() {
+        Artifact::Image(image_digest) => {
+            client.bytes(GetImageSbomNativeJson { image_digest }).await?
+        }
+        Artifact::Source(source_id) => client.bytes(GetSourceSbomNativeJson { source_id }).await?,
+    };
+
+    let (Artifact::Image(id) | Artifact::Source(id)) = artifact;
     kedge_sbom::read(&bytes)
-        .map_err(|error| Failure::error(format!("failed to read the SBOM of {digest}: {error}")))
+        .map_err(|error| Failure::error(format!("failed to read the SBOM of {id}: {error}")))
 }

@@ -7,19 +7,20 @@ mod add;
 mod ancestors;
 mod changes;
 mod content;
-mod explain;
+pub(super) mod explain;
 mod first_sync;
 mod get;
 mod ignored;
 pub(super) mod import;
 mod list;
+pub(crate) mod names;
 mod one_time_scan;
 mod report;
 mod short_name;
 mod signatures;
 mod stig;
 mod summary;
-mod verdict;
+pub(super) mod verdict;
 pub(super) mod vulnerabilities;
 
 use crate::Session;
@@ -274,7 +275,7 @@ fn status_cell(status: AnalysisStatus) -> Cell {
 }
 
 fn tag(image: &AnchoreImage) -> String {
-    image.image_detail.first().map(|detail| detail.full_tag.clone()).unwrap_or_default()
+    image.name().unwrap_or_default().to_owned()
 }
 
 fn image_id(image: &AnchoreImage) -> &str {
@@ -310,8 +311,8 @@ fn columns() -> [Column<AnchoreImage>; 11] {
         }),
         wide("INDEX", |image| index(image).into()),
         wide("OTHER TAGS", |image| {
-            let tags: Vec<&str> =
-                image.image_detail.iter().skip(1).map(|d| d.full_tag.as_str()).collect();
+            let tags = image.image_detail.iter().map(|detail| detail.full_tag.as_str());
+            let tags: Vec<&str> = tags.filter(|tag| Some(*tag) != image.name()).collect();
             match image.kedge_more_tags {
                 Some(count) => format!("{} and {count} more", tags.join(" ")).into(),
                 None => tags.join(" ").into(),

@@ -56,6 +56,8 @@ pub(super) async fn run(session: &Session, args: OneTimeScanArgs) -> Result<Exit
     session.ui.note(&verdict::headline(&response.policy_scan, result));
     let mut gaps = verdict::gaps(result);
     gaps.extend(not_checked(&content.notes));
+    verdict::warn_about_problems(session, &result.evaluation_problems, &gaps);
+
     let unmatched = from_api(response.vuln_scan.kedge_not_checked.clone().unwrap_or_default());
     let others = unmatched.iter().filter(|gap| gaps.iter().all(|it| it.code != gap.code));
     for gap in gaps.iter().chain(others) {

@@ -1,6 +1,8 @@
-//! The output formats of `image vuln`: the list formats, and the CI reports of `scan`.
+//! The output formats of `image vuln` and `source vuln`: the list formats, and the CI reports of `scan`.
 
+use super::vulnerabilities::Listing;
 use crate::Session;
+use crate::commands::documents::Artifact;
 use crate::commands::scan::render::risk_cell;
 use crate::commands::scan::reports::{Entry, Report, gitlab, junit, sarif};
 use crate::exit::Failure;
@@ -9,11 +11,9 @@ use crate::output::table::{Cell, Tone};
 use crate::output::{Out, Spec, named, pretty};
 use clap::Args;
 use kedge_api::NONE_TEXT;
-use kedge_api::anchore::vulnerabilities::{
-    ImagePackageVulnerability, ImagePackageVulnerabilityResponse,
-};
+use kedge_api::anchore::vulnerabilities::ImagePackageVulnerability;
 use kedge_artifact::advisory::SeverityRank;
-use kedge_artifact::not_checked::NotChecked;
+use serde_json::json;
 use std::str::FromStr;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -84,23 +84,23 @@ impl VulnOutput {
         output.words(out, "VulnerabilityTypeList", types)
     }
 
-    /// Writes every output except CycloneDX. `envelope` is the node's response without the rows.
+    /// Writes every output except CycloneDX.
     pub(super) fn write(
         &self,
         session: &Session,
-        image: &str,
+        listing: &Listing,
         rows: &[ImagePackageVulnerability],
-        gaps: &[NotChecked],
-        envelope: &ImagePackageVulnerabilityResponse,
     ) -> Result<(), Failure> {
+        let Listing { artifact, name, gaps, envelope, rows: placeholder, .. } = listing;
+        let is_image = matches!(artifact, Artifact::Image(_));
         let out = session.out;
         // A header without rows would be confusing.
         let default = [Spec { format: VulnFormat::List(Format::Table), file: None }];
         let specs =
             if self.output.is_empty() && !rows.is_empty() { &default } else { &self.output[..] };
         let report = || Report {
-            target: image,
-            is_image: true,
+            target: name,
+            is_image,
             prefix: None,
             directory: None,
             copies: Vec::new(),
@@ -115,11 +115,17 @@ impl VulnOutput {
                     let list =
                         ListOutput::of(Spec { format, file: spec.file.clone() }, self.no_header);
                     let mut response = envelope.clone();
-                    response.vulnerabilities.extend_from_slice(rows);
+                    response["vulnerabilities"] = json!([placeholder, rows].concat());
                     let list = list
                         .with_response(&response)?
-                        .with_anchorectl_json(&response.vulnerabilities)?;
-                    list.list(out, "VulnerabilityList", rows, &columns(format))?;
+                        .with_anchorectl_json(&response["vulnerabilities"])?;
+
+                    let mut columns = columns(format);
+                    if !is_image {
+                        // Programs read the CSV of a source, which has the path in this column.
+                        columns[5..10].rotate_right(1);
+                    }
+                    list.list(out, "VulnerabilityList", rows, &columns)?;
                 }
                 VulnFormat::Sarif => {
                     out.write(spec, &pretty(&sarif::report(&report()))?)?;
@@ -148,7 +154,10 @@ fn entry(row: &ImagePackageVulnerability) -> Entry {
     let fixes = row.fix.split(", ").filter_map(present);
     Entry {
         vulnerability: row.vuln.clone(),
-        cves: row.nvd_data.iter().map(|it| it.id.clone()).collect(),
+        cves: match &row.kedge_cve {
+            Some(cve) => vec![cve.clone()],
+            None => row.nvd_data.iter().map(|it| it.id.clone()).collect(),
+        },
         package_name: row.package_name.clone(),
         package_version: row.package_version.clone(),
         package_kind: row.package_type.clone(),
@@ -158,6 +167,7 @@ fn entry(row: &ImagePackageVulnerability) -> Entry {
         // The API uses -1 for a missing score.
         score: nvd.chain(vendor).filter(|score| *score >= 0.0).max_by(f64::total_cmp),
         fixed_in: fixes.collect(),
+        upgrade_to: row.kedge_upgrade_to.clone(),
         summary: String::new(),
         details: row.description.as_deref().and_then(present).unwrap_or_default(),
         links: present(&row.url).into_iter().collect(),
@@ -166,7 +176,8 @@ fn entry(row: &ImagePackageVulnerability) -> Entry {
 
 pub(super) fn columns(format: Format) -> [Column<ImagePackageVulnerability>; 11] {
     [
-        column("VULNERABILITY", |row| row.vuln.as_str().into()),
+        column("VULNERABILITY", |row: &ImagePackageVulnerability| row.vuln.as_str().into())
+            .for_people(|row| row.kedge_cve.as_ref().unwrap_or(&row.vuln).as_str().into()),
         whole("SEVERITY", |row| Cell::severity(rank(row))),
         wraps("NAME", |row| row.package_name.as_str().into()),
         wraps("INSTALLED", |row| row.package_version.as_str().into()),

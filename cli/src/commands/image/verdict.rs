@@ -1,5 +1,6 @@
 //! `image check` and `image fix`.
 
+use super::names::{is_foreign, name_to_evaluate};
 use super::{find_named, first_sync};
 use crate::Session;
 use crate::anchorectl;
@@ -9,17 +10,18 @@ use crate::commands::scan::render::action_cell;
 use crate::exit::{Exit, Failure};
 use crate::not_checked::{AllowedGaps, from_api, repeats_gap};
 use crate::output::list::{Column, ListOutput, column, whole, wide, wraps};
-use crate::output::table::plain;
+use crate::output::table::{Cell, Tone, plain};
 use crate::text;
 use clap::Args;
 use kedge_api::anchore::checks::{
     CheckQuery, FinalActionReason, GetImagePolicyCheckByDigest, PolicyAction, PolicyEvaluation,
-    PolicyEvaluationFinding, PolicyEvaluationResult, PolicyStatus,
+    PolicyEvaluationFinding, PolicyEvaluationProblem, PolicyEvaluationResult, PolicyStatus,
 };
 use kedge_api::anchore::images::AnchoreImage;
 use kedge_api::kedge::fix_plan::{FixPlanQuery, GetImageFixPlan};
 use kedge_artifact::not_checked::NotChecked;
-use kedge_artifact::reference::Reference;
+use kedge_client::Client;
+use kedge_policy::evaluation::with_cve;
 use serde_json::{Value, json};
 
 #[derive(Debug, Args)]
@@ -61,14 +63,19 @@ pub(crate) struct FixArgs {
 pub(crate) async fn fix(session: &Session, args: FixArgs) -> Result<Exit, Failure> {
     let client = session.client()?;
     let (image, name) = find_named(session, &client, &args.image).await?;
-    let first = image.image_detail.first().map(|detail| detail.full_tag.clone());
-    let tag = args.tag.unwrap_or_else(|| tag_to_evaluate(&name, &first));
+    let tag = match args.tag.unwrap_or_else(|| name_to_evaluate(&name, &image)) {
+        name if name.starts_with("sha256:") => None,
+        name => Some(name),
+    };
     let request = plan_request(image.image_digest.to_string(), tag, args.flags.policy.clone());
     fix::show(session, &args.flags, client.call(request)).await
 }
 
-fn plan_request(image_digest: String, tag: String, policy_id: Option<String>) -> GetImageFixPlan {
-    let tag = Some(tag).filter(|tag| !tag.is_empty());
+fn plan_request(
+    image_digest: String,
+    tag: Option<String>,
+    policy_id: Option<String>,
+) -> GetImageFixPlan {
     GetImageFixPlan { image_digest, query: FixPlanQuery { tag, policy_id } }
 }
 
@@ -81,27 +88,24 @@ pub(crate) async fn run(session: &Session, args: CheckArgs) -> Result<Exit, Fail
             full_tag(&image, tag)?
         }
         Some(tag) => tag.clone(),
-        None => tag_to_evaluate(&name, &image.image_detail.first().map(|d| d.full_tag.clone())),
+        None => name_to_evaluate(&name, &image),
     };
     let query = CheckQuery {
-        tag: tag.clone(),
+        interactive: is_foreign(&tag, &image).then_some(true),
+        tag,
         detail: Some(args.detail),
         history: args.history.then_some(true),
         policy_id: policy_id.clone(),
         kedge_allow_incomplete: args.accepted.query_parameter(),
-        interactive: None,
         base_digest: None,
     };
     let stage = session.ui.stage("Evaluating");
-    let image_digest = image.image_digest.to_string();
-    let evaluation = client.call(GetImagePolicyCheckByDigest { image_digest, query }).await?;
+    let evaluation = check(&client, &image, query).await?;
     drop(stage);
     let result = latest(&evaluation)?;
     write(session, &args, &image, &evaluation)?;
     let gaps = gaps(result);
-    for problem in result.evaluation_problems.iter().filter(|it| !repeats_gap(&it.details, &gaps)) {
-        session.ui.warn(&format!("{}: {}", problem.problem_type, problem.details));
-    }
+    warn_about_problems(session, &result.evaluation_problems, &gaps);
     for gap in &gaps {
         session.ui.warn(&format!("NOT CHECKED: {gap}"));
     }
@@ -110,10 +114,21 @@ pub(crate) async fn run(session: &Session, args: CheckArgs) -> Result<Exit, Fail
         let mut command = vec!["image", "fix", &args.image];
         command.extend(args.tag.iter().flat_map(|tag| ["--tag", tag]));
         command.extend(policy_id.iter().flat_map(|id| ["--policy", id]));
+        let tag = Some(evaluation.evaluated_tag.clone());
         let request = plan_request(image.image_digest.to_string(), tag, policy_id.clone());
         fix::suggest(session, &command, client.call(request)).await;
     }
     args.accepted.gate(args.gate, result.status, &gaps)
+}
+
+pub(crate) fn warn_about_problems(
+    session: &Session,
+    problems: &[PolicyEvaluationProblem],
+    gaps: &[NotChecked],
+) {
+    for problem in problems.iter().filter(|it| !repeats_gap(&it.details, gaps)) {
+        session.ui.warn(&format!("{}: {}", problem.problem_type, problem.details));
+    }
 }
 
 pub(super) fn latest(evaluation: &PolicyEvaluation) -> Result<&PolicyEvaluationResult, Failure> {
@@ -216,15 +231,24 @@ pub(super) fn gaps(result: &PolicyEvaluationResult) -> Vec<NotChecked> {
     )
 }
 
-/// Returns the tag from the command line, or else the image's first tag.
-pub(super) fn tag_to_evaluate(typed: &str, first: &Option<String>) -> String {
-    // A bare digest parses as a reference with the repository `sha256`.
-    let typed: Option<Reference> = typed.parse().ok().filter(|_| !typed.starts_with("sha256:"));
-    let typed = typed.and_then(|reference| {
-        let tag = reference.tag.as_ref().filter(|_| reference.digest.is_none())?;
-        Some(format!("{}:{tag}", reference.name()))
-    });
-    typed.or_else(|| first.clone()).unwrap_or_default()
+/// Nodes before 0.18.0 need a tag, and get the image's first tag instead of its digest.
+async fn check(
+    client: &Client,
+    image: &AnchoreImage,
+    query: CheckQuery,
+) -> Result<PolicyEvaluation, Failure> {
+    let image_digest = image.image_digest.to_string();
+    let first = image.image_detail.first().filter(|_| query.tag == image_digest);
+    let call = |query| {
+        client.call(GetImagePolicyCheckByDigest { image_digest: image_digest.clone(), query })
+    };
+
+    match (call(query.clone()).await.map_err(Failure::from), first) {
+        (Err(failure), Some(first)) if failure.exit == Exit::NotFound => {
+            Ok(call(CheckQuery { tag: first.full_tag.clone(), ..query }).await?)
+        }
+        (result, _) => result,
+    }
 }
 
 const fn status(status: PolicyStatus) -> &'static str {
@@ -264,7 +288,7 @@ fn show(
         FinalActionReason::Allowlisted => "on the list of allowed images",
         FinalActionReason::Denylisted => "on the list of denied images",
     };
-    let facts = vec![
+    let mut facts = vec![
         ("evaluation", action_cell(status(result.status))),
         ("action", action_cell(action(result.final_action))),
         ("reason", reason.into()),
@@ -274,15 +298,26 @@ fn show(
         ("digest", evaluation.image_digest.to_string().into()),
         ("evaluated", text::age(result.evaluation_time).into()),
     ];
+    facts.extend(incomplete(result.status, &gaps(result)));
     output.object(session.out, "PolicyEvaluation", evaluation, facts)
 }
 
-fn columns() -> [Column<PolicyEvaluationFinding>; 7] {
+/// Returns the fact that qualifies a pass with gaps.
+pub(crate) fn incomplete(
+    status: PolicyStatus,
+    gaps: &[NotChecked],
+) -> Option<(&'static str, Cell)> {
+    let is_incomplete = status == PolicyStatus::Pass && !gaps.is_empty();
+    is_incomplete.then(|| ("verdict", Cell::toned("incomplete", Tone::Warn)))
+}
+
+pub(crate) fn columns() -> [Column<PolicyEvaluationFinding>; 7] {
     [
         column("ACTION", |row| action_cell(action(row.action))),
         whole("GATE", |row| row.gate.as_str().into()),
         whole("TRIGGER", |row| row.trigger.as_str().into()),
-        wraps("CHECK", |row| row.message.as_str().into()),
+        wraps("CHECK", |row: &PolicyEvaluationFinding| row.message.as_str().into())
+            .for_people(|row| with_cve(row.kedge_cve.as_deref(), &row.message).into()),
         wraps("ALLOWLIST", |row| {
             row.allowlist_match.as_ref().map_or("", |entry| entry.name.as_str()).into()
         }),
@@ -302,18 +337,4 @@ fn history_columns() -> [Column<PolicyEvaluationResult>; 6] {
             row.kedge_admitted_at.map(|at| at.to_string()).unwrap_or_default().into()
         }),
     ]
-}
-
-#[cfg(test)]
-mod tests {
-    use super::tag_to_evaluate;
-
-    #[test]
-    fn the_given_tag_is_evaluated() {
-        let first = Some("q.io/a:1".to_owned());
-        assert_eq!(tag_to_evaluate("q.io/a:2", &first), "q.io/a:2");
-        let digest = format!("sha256:{}", "0".repeat(64));
-        assert_eq!(tag_to_evaluate(&format!("q.io/a@{digest}"), &first), "q.io/a:1");
-        assert_eq!(tag_to_evaluate(&digest, &first), "q.io/a:1");
-    }
 }

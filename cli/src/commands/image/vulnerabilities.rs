@@ -1,9 +1,10 @@
-//! `image vuln`.
+//! `image vuln`, and the filters and CI gates that `source vuln` shares.
 
 use super::report::{VulnOutput, rank};
-use super::{OUTDATED, find_named, first_sync, ignored};
+use super::{OUTDATED, find_named, first_sync, ignored, names};
 use crate::Session;
-use crate::commands::feed::generation::describe_age;
+use crate::commands::documents::Artifact;
+use crate::commands::feed::generation::warn_if_stale;
 use crate::commands::scan::ignore::IgnoreFile;
 use crate::commands::scan::render::totals;
 use crate::commands::scan::{fix_state, severity};
@@ -13,11 +14,13 @@ use crate::text;
 use clap::{ArgAction, Args};
 use kedge_api::anchore::vulnerabilities::{
     GetImageVulnerabilitiesByDigest, GetImageVulnerabilitiesByDigestCyclonedxJson,
-    GetImageVulnerabilitiesByDigestCyclonedxXml, GetImageVulnerabilityTypes,
+    GetImageVulnerabilitiesByDigestCyclonedxXml, GetImageVulnerabilityTypes, HiddenCounts,
     ImagePackageVulnerability, NOT_CHECKED, VulnerabilitiesQuery, VulnerabilityDocumentQuery,
 };
 use kedge_api::kedge::findings::convert::fix_word;
 use kedge_api::kedge::findings::{self as api, FindingsQuery, GetImageFindings, ImageFindings};
+use kedge_api::kedge::generations::FeedAge;
+use kedge_api::kedge::sources::{GetSourceCyclonedxJson, GetSourceCyclonedxXml};
 use kedge_artifact::advisory::{FixState, SeverityRank};
 use kedge_artifact::digest::Digest;
 use kedge_artifact::enrichment::KEV_MISSING;
@@ -25,20 +28,38 @@ use kedge_artifact::finding::is_malware_id;
 use kedge_artifact::not_checked::{NotChecked, not_checked};
 use kedge_artifact::problem::Problem;
 use kedge_client::Client;
+use serde_json::{Value, json};
 use std::path::PathBuf;
 
 #[derive(Debug, Args)]
 pub(crate) struct VulnArgs {
     /// Image tag or digest
     image: String,
-    #[command(flatten)]
-    selection: VulnSelection,
-    /// Hide vulnerabilities that the vendor will not fix
-    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true", require_equals = true, action = ArgAction::Set)]
-    vendor_only: Option<bool>,
     /// Mark vulnerabilities that are also in the base image with this digest
     #[arg(long, value_name = "DIGEST")]
     base_digest: Option<String>,
+    #[command(flatten)]
+    flags: VulnFlags,
+}
+
+/// Flags that images and sources share
+#[derive(Debug, Args)]
+pub(crate) struct VulnFlags {
+    /// Package types to include (repeatable)
+    #[arg(short = 't', long = "type", value_name = "TYPE", default_value = "all", value_delimiter = ',', value_parser = ["os", "non-os", "all"])]
+    types: Vec<String>,
+    /// List the available package types
+    #[arg(short = 'a', long, conflicts_with = "fail_on")]
+    pub(crate) available_types: bool,
+    /// Include the advisories' descriptions in JSON output
+    #[arg(long)]
+    include_description: bool,
+    /// Has no effect, because results always reflect the current feed data
+    #[arg(short = 'r', long, hide = true)]
+    pub(crate) refresh: bool,
+    /// Hide vulnerabilities that the vendor will not fix
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true", require_equals = true, action = ArgAction::Set)]
+    pub(crate) vendor_only: Option<bool>,
     /// Show only this severity or higher
     #[arg(long, value_name = "SEVERITY", value_parser = severity)]
     severity: Option<SeverityRank>,
@@ -64,32 +85,36 @@ pub(crate) struct VulnArgs {
     output: VulnOutput,
 }
 
-/// Flags that images and sources share
-#[derive(Debug, Args)]
-pub(crate) struct VulnSelection {
-    /// Package types to include (repeatable)
-    #[arg(short = 't', long = "type", value_name = "TYPE", default_value = "all", value_delimiter = ',', value_parser = ["os", "non-os", "all"])]
-    types: Vec<String>,
-    /// List the available package types
-    #[arg(short = 'a', long, conflicts_with = "fail_on")]
-    pub(crate) available_types: bool,
-    /// Include the advisories' descriptions in JSON output
-    #[arg(long)]
-    pub(crate) include_description: bool,
-    /// Has no effect, because results always reflect the current feed data
-    #[arg(short = 'r', long, hide = true)]
-    pub(crate) refresh: bool,
+/// A node's list of the vulnerabilities of an image or a source.
+pub(crate) struct Listing {
+    pub(crate) artifact: Artifact,
+    pub(crate) name: String,
+    pub(crate) rows: Vec<ImagePackageVulnerability>,
+    pub(crate) gaps: Vec<NotChecked>,
+    /// The response without its rows.
+    pub(crate) envelope: Value,
+    pub(crate) stale_feed: Option<FeedAge>,
+    pub(crate) accepted_count: Option<usize>,
+    pub(crate) hidden: HiddenCounts,
 }
 
-impl VulnSelection {
+impl VulnFlags {
     /// Any two different types cover all packages.
     pub(crate) fn kind(&self) -> String {
         let only = self.types.first().filter(|first| self.types.iter().all(|it| it == *first));
         only.map_or("all", String::as_str).to_owned()
     }
-}
 
-impl VulnArgs {
+    pub(crate) fn needs_descriptions(&self) -> bool {
+        self.include_description || self.output.needs_descriptions()
+    }
+
+    /// Validates the flags and reads the ignore files.
+    pub(crate) fn prepare(&self, session: &Session) -> Result<Vec<IgnoreFile>, Failure> {
+        self.check_formats()?;
+        self.ignore_file.iter().map(|path| IgnoreFile::read(session, path)).collect()
+    }
+
     /// Rejects filters that a CycloneDX document would not reflect, because the node creates it.
     fn check_formats(&self) -> Result<(), Failure> {
         let filters = [
@@ -106,104 +131,141 @@ impl VulnArgs {
             ))),
         }
     }
+
+    pub(crate) fn write_types(&self, session: &Session, types: &[String]) -> Result<Exit, Failure> {
+        self.output.write_types(session.out, types).map(|()| Exit::Ok)
+    }
+
+    /// Writes the outputs. The CI gate counts only the listed vulnerabilities.
+    pub(crate) async fn show(
+        &self,
+        session: &Session,
+        client: &Client,
+        mut listing: Listing,
+        ignore_files: &[IgnoreFile],
+    ) -> Result<Exit, Failure> {
+        // Only the placeholder for an unchecked asset stays in the listing.
+        let found: Vec<_> = listing.rows.extract_if(.., |row| row.vuln != NOT_CHECKED).collect();
+        let total = found.len();
+        let mut rows = select(found, self);
+        ignored::remove(session, client, &listing.artifact, ignore_files, &mut rows).await?;
+
+        self.output.write(session, &listing, &rows)?;
+        for (spec, is_xml) in self.output.cyclonedx() {
+            session.out.write(spec, &cyclonedx(client, &listing, self, is_xml).await?)?;
+        }
+
+        let Listing { name, gaps, stale_feed, accepted_count, hidden, .. } = listing;
+        if !rows.is_empty() {
+            session.ui.note(&summary(&rows, &gaps));
+        }
+        for gap in &gaps {
+            session.ui.warn(&format!("NOT CHECKED: {gap}"));
+        }
+        first_sync::warn(session, client, &gaps).await;
+        warn_if_stale(session, stale_feed.as_ref());
+
+        note_hidden(session, &name, accepted_count, hidden);
+        if rows.len() < total {
+            let findings = text::count(total - rows.len(), "finding");
+            session.ui.note(&format!("{findings} hidden by filters"));
+        } else if rows.is_empty() && accepted_count.is_none() && hidden == HiddenCounts::default() {
+            let scope = if gaps.is_empty() { "" } else { " in what could be checked" };
+            session.ui.note(&format!("no vulnerabilities found{scope}"));
+        }
+        gate(session, self, &rows, &gaps)
+    }
 }
 
-/// Lists vulnerabilities. The CI gate counts only the listed vulnerabilities.
 pub(crate) async fn run(session: &Session, args: VulnArgs) -> Result<Exit, Failure> {
-    args.check_formats()?;
-    let ignore_files = args.ignore_file.iter().map(|path| IgnoreFile::read(session, path));
-    let ignore_files = ignore_files.collect::<Result<Vec<_>, _>>()?;
+    let VulnArgs { image, base_digest, flags } = args;
+    let ignore_files = flags.prepare(session)?;
     let client = session.client()?;
-    let (digest, name) = match args.image.parse::<Digest>() {
-        Ok(digest) => (digest.to_string(), args.image.clone()),
+    let (digest, name) = match image.parse::<Digest>() {
+        Ok(digest) => (digest.to_string(), image),
         Err(_) => {
-            let (image, name) = find_named(session, &client, &args.image).await?;
+            let (image, name) = find_named(session, &client, &image).await?;
             (image.image_digest.to_string(), name)
         }
     };
-    if args.selection.available_types {
+    if flags.available_types {
         let mut types = client.call(GetImageVulnerabilityTypes { image_digest: digest }).await?;
         types.sort_unstable();
-        return args.output.write_types(session.out, &types).map(|()| Exit::Ok);
+        return flags.write_types(session, &types);
     }
+
     let query = VulnerabilitiesQuery {
-        vendor_only: args.vendor_only,
-        base_digest: args.base_digest.clone(),
-        force_refresh: args.selection.refresh.then_some(true),
-        include_vuln_description: (args.selection.include_description
-            || args.output.needs_descriptions())
-        .then_some(true),
+        vendor_only: flags.vendor_only,
+        base_digest,
+        kedge_repository: names::repository(&name),
+        force_refresh: flags.refresh.then_some(true),
+        include_vuln_description: flags.needs_descriptions().then_some(true),
+    };
+    let request = GetImageVulnerabilitiesByDigest {
+        image_digest: digest.clone(),
+        vuln_type: flags.kind(),
+        query,
     };
     let stage = session.ui.stage("Fetching vulnerabilities");
-    let (image_digest, vuln_type) = (digest.clone(), args.selection.kind());
-    let mut answer =
-        client.call(GetImageVulnerabilitiesByDigest { image_digest, vuln_type, query }).await?;
+    let mut response = client.call(request).await?;
     drop(stage);
-    for problem in answer.base_image_problems.iter().flatten() {
+
+    for problem in response.base_image_problems.iter().flatten() {
         session.ui.warn(&format!("base image: {}", problem.details));
     }
-    let total = answer.vulnerabilities.iter().filter(|row| row.vuln != NOT_CHECKED).count();
-    // Only the placeholder for an unchecked image stays in the response.
-    let found = answer.vulnerabilities.extract_if(.., |row| row.vuln != NOT_CHECKED).collect();
-    let mut rows = select(found, &args);
-    ignored::remove(session, &client, &digest, &ignore_files, &mut rows).await?;
-    let gaps = match answer.kedge_not_checked.clone() {
+    if response.kedge_analysis_outdated == Some(true) {
+        session.ui.warn(&format!("the analysis is {OUTDATED}"));
+    }
+
+    let gaps = match response.kedge_not_checked.clone() {
         Some(gaps) => from_api(gaps),
         None => gaps_of_first_release(&client, &digest).await,
     };
-    args.output.write(session, &name, &rows, &gaps, &answer)?;
-    for (spec, is_xml) in args.output.cyclonedx() {
-        session.out.write(spec, &cyclonedx(&client, &digest, &args, is_xml).await?)?;
-    }
-    if !rows.is_empty() {
-        session.ui.note(&summary(&rows, &gaps));
-    }
-    for gap in &gaps {
-        session.ui.warn(&format!("NOT CHECKED: {gap}"));
-    }
-    first_sync::warn(session, &client, &gaps).await;
-    if let Some(age) = &answer.kedge_stale_feed {
-        let age = describe_age(age);
-        session.ui.warn(&format!("stale vulnerability data: {age}; see 'kedgectl feed drivers'"));
-    }
-    if answer.kedge_analysis_outdated == Some(true) {
-        session.ui.warn(&format!("the analysis is {OUTDATED}"));
-    }
-    if let Some(count) = answer.kedge_accepted_count {
-        let findings = text::count(count, "accepted finding");
-        session.ui.note(&format!("{findings} not listed; see 'kedgectl exception list'"));
-    }
-    if rows.len() < total {
-        session
-            .ui
-            .note(&format!("{} hidden by filters", text::count(total - rows.len(), "finding")));
-    } else if rows.is_empty() {
-        let scope = if gaps.is_empty() { "" } else { " in what could be checked" };
-        session.ui.note(&format!("no vulnerabilities found{scope}"));
-    }
-    gate(session, &args, &rows, &gaps)
+    let listing = Listing {
+        artifact: Artifact::Image(digest),
+        name,
+        rows: std::mem::take(&mut response.vulnerabilities),
+        gaps,
+        envelope: json!(response),
+        stale_feed: response.kedge_stale_feed,
+        accepted_count: response.kedge_accepted_count,
+        hidden: response.kedge_hidden.unwrap_or_default(),
+    };
+    flags.show(session, &client, listing, &ignore_files).await
 }
 
 async fn cyclonedx(
     client: &Client,
-    digest: &str,
-    args: &VulnArgs,
+    Listing { artifact, name, .. }: &Listing,
+    flags: &VulnFlags,
     is_xml: bool,
 ) -> Result<Vec<u8>, Failure> {
-    let (image_digest, vuln_type) = (digest.to_owned(), args.selection.kind());
+    let vuln_type = flags.kind();
     let query = VulnerabilityDocumentQuery {
-        vendor_only: args.vendor_only,
+        vendor_only: flags.vendor_only,
         include_vuln_description: Some(true),
+        kedge_repository: names::repository(name)
+            .filter(|_| matches!(artifact, Artifact::Image(_))),
         ..Default::default()
     };
-    Ok(if is_xml {
-        let operation =
-            GetImageVulnerabilitiesByDigestCyclonedxXml { image_digest, vuln_type, query };
-        client.bytes(operation).await?
-    } else {
-        let operation =
-            GetImageVulnerabilitiesByDigestCyclonedxJson { image_digest, vuln_type, query };
-        client.bytes(operation).await?
+
+    Ok(match (artifact.clone(), is_xml) {
+        (Artifact::Image(image_digest), true) => {
+            let operation =
+                GetImageVulnerabilitiesByDigestCyclonedxXml { image_digest, vuln_type, query };
+            client.bytes(operation).await?
+        }
+        (Artifact::Image(image_digest), false) => {
+            let operation =
+                GetImageVulnerabilitiesByDigestCyclonedxJson { image_digest, vuln_type, query };
+            client.bytes(operation).await?
+        }
+        (Artifact::Source(source_id), true) => {
+            client.bytes(GetSourceCyclonedxXml { source_id, vuln_type, query }).await?
+        }
+        (Artifact::Source(source_id), false) => {
+            client.bytes(GetSourceCyclonedxJson { source_id, vuln_type, query }).await?
+        }
     })
 }
 
@@ -211,7 +273,7 @@ async fn cyclonedx(
 /// state. With such a node, severity determines the order and `--ignore-states` hides nothing.
 fn select(
     mut rows: Vec<ImagePackageVulnerability>,
-    args: &VulnArgs,
+    args: &VulnFlags,
 ) -> Vec<ImagePackageVulnerability> {
     rows.retain(|row| {
         let has_state = |state: &FixState| row.kedge_fix_state.as_deref() == Some(fix_word(*state));
@@ -227,6 +289,26 @@ fn select(
     rows
 }
 
+fn note_hidden(session: &Session, asset: &str, accepted: Option<usize>, hidden: HiddenCounts) {
+    for (count, noun, state) in [
+        (accepted.unwrap_or(0), "accepted finding", "accepted"),
+        (hidden.not_affected, "not affected finding", "not_affected"),
+        (hidden.suppressed, "suppressed finding", "suppressed"),
+    ] {
+        if count > 0 {
+            let command = format!("kedgectl finding list --asset {asset} --state {state}");
+            session.ui.note(&format!("{} not listed; see '{command}'", text::count(count, noun)));
+        }
+    }
+
+    if hidden.wont_fix > 0 {
+        let findings = text::count(hidden.wont_fix, "finding");
+        session.ui.note(&format!(
+            "{findings} that the vendor will not fix not listed; pass --vendor-only=false"
+        ));
+    }
+}
+
 fn summary(rows: &[ImagePackageVulnerability], gaps: &[NotChecked]) -> String {
     let ranks: Vec<SeverityRank> = rows.iter().map(rank).collect();
     let fixable = rows.iter().filter(|row| row.fix != kedge_api::NONE_TEXT).count();
@@ -236,7 +318,7 @@ fn summary(rows: &[ImagePackageVulnerability], gaps: &[NotChecked]) -> String {
 
 fn gate(
     session: &Session,
-    args: &VulnArgs,
+    args: &VulnFlags,
     rows: &[ImagePackageVulnerability],
     gaps: &[NotChecked],
 ) -> Result<Exit, Failure> {

@@ -11,9 +11,10 @@ use crate::text;
 use kedge_artifact::advisory::Scope;
 use kedge_artifact::finding::Matches;
 use kedge_artifact::sbom::Sbom;
+use kedge_assess::Finder;
 use kedge_feeds::dataset::Dataset;
 use kedge_fetch::shared::{RemoteDataset, SharedCopy};
-use kedge_matcher::{AdvisoryCache, MatchOptions, Matching, needed_scopes};
+use kedge_matcher::{AdvisoryCache, MatchOptions, needed_scopes};
 use kedge_policy::Policy;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -68,13 +69,17 @@ impl Advisories<'_> {
         Self { dataset, cache: AdvisoryCache::new(), remote: None }
     }
 
-    /// The result is complete once [`Advisories::fetch_missed`] returns false.
+    /// Its results are complete once [`Advisories::fetch_missed`] returns false.
+    pub(super) fn finder(&self) -> Finder<'_> {
+        Finder { feeds: &*self.dataset, cache: &self.cache }
+    }
+
     pub(super) fn find(&self, sbom: &Sbom, options: &MatchOptions) -> Matches {
-        Matching { sbom, source: &*self.dataset, options, cache: &self.cache }.find()
+        self.finder().find_before_waivers(sbom, options.into())
     }
 
     pub(super) fn cves_to_rate(&self, sbom: &Sbom, options: &MatchOptions) -> BTreeSet<String> {
-        Matching { sbom, source: &*self.dataset, options, cache: &self.cache }.cves_to_rate()
+        self.finder().cves_to_rate(sbom, options.into())
     }
 
     /// Downloads the blocks of a shared copy that lookups missed. Returns false if there were none.

@@ -2,8 +2,8 @@
 //!
 //! `target` turns the argument into an SBOM and `data` provides the vulnerability database, which
 //! `on_demand` fills. After
-//! matching, VEX documents (`vex`), ignore files (`ignore`, `grype`) and flags move findings to the
-//! suppressed list. `policy` evaluates the verdict, and `plan` computes the fix plan, with the base
+//! matching, VEX documents (`vex`), ignore files (`ignore`, `grype`) and flags (`waivers`) move
+//! findings to the suppressed list. `policy` evaluates the verdict, and `plan` computes the fix plan, with the base
 //! images from `bases`. `render`, `document` and `reports` write the result. `signatures` verifies
 //! the attachments of an image before matching.
 //!
@@ -26,11 +26,13 @@ pub(crate) mod render;
 pub(crate) mod reports;
 mod schemes;
 pub(crate) mod signatures;
+mod source_name;
 pub(crate) mod subject;
 pub(crate) mod target;
 pub(crate) mod trivy;
 mod trivyignore;
 mod vex;
+mod waivers;
 
 use crate::commands::db::shared::SharedFlags;
 use crate::commands::db::{DatabaseFlags, MirrorFlags};
@@ -42,18 +44,20 @@ use crate::{Session, input};
 use clap::Args;
 use data::Advisories;
 use ignore::IgnoreFile;
-use kedge_api::kedge::findings::convert::fix_word;
 use kedge_artifact::advisory::{FixState, SeverityRank};
-use kedge_artifact::finding::{Finding, Matches, Suppressed};
+use kedge_artifact::finding::Matches;
+use kedge_assess::{Name, Waivers as _};
 use kedge_feeds::dataset::Dataset;
 use kedge_matcher::MatchOptions;
 use kedge_policy::{Evaluation, Policy, PolicyDocument};
+use policy::Subject;
 use render::{Outcome, ScanFormat};
 use signatures::{Signers, TrustFlags};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 use target::{Content, ResolvedTarget, TargetFlags};
+use waivers::ScanWaivers;
 
 /// Data older than this gets a warning: the largest feeds change daily.
 const STALE_AFTER: Duration = Duration::from_secs(5 * 86_400);
@@ -119,6 +123,9 @@ pub(crate) struct ScanArgs {
     /// Evaluate the target against this policy file
     #[arg(long, value_name = "FILE")]
     policy: Option<PathBuf>,
+    /// Name of a directory or SBOM for the policy's source mappings (default: its Git remote)
+    #[arg(long, value_name = "HOST/REPOSITORY[@REVISION]", value_parser = source_name::parse)]
+    source_name: Option<Name>,
     /// Exit with code 2 if the verdict is stop (or warn); uses the default policy without --policy
     #[arg(long, value_name = "ACTION", num_args = 0..=1, default_missing_value = "stop", value_parser = ["stop", "warn"])]
     fail_on_policy: Option<String>,
@@ -258,25 +265,22 @@ pub(crate) async fn run(session: &Session, mut args: ScanArgs) -> Result<Exit, F
     content.notes.extend(gaps);
     let published = policy::published(policy.as_ref(), &advisories.dataset, &content)?;
     statements.check_use(session, &mut matches);
-    for file in &ignored {
-        file.check_use(session, &content.sbom, &matches);
-        file.apply(&content.sbom, &mut matches);
-    }
-    filter(&mut matches, &args);
+    let waivers = ScanWaivers { files: &ignored, args: &args };
+    waivers.check_use(session, &content.sbom, &matches);
+    waivers.apply(&content.sbom, &mut matches);
     session.ui.finished("Findings", &counts(&matches));
     let stale = check_age(session, &matches, args.max_db_age);
-    let published = published.as_ref();
-    let evaluate = |policy| policy::evaluate(policy, &content, &content.sbom, &matches, published);
-    let evaluation = policy.as_ref().map(evaluate);
+    let subject = Subject::new(&content, args.source_name.as_ref(), published.as_ref());
+    let evaluation = policy.as_ref().map(|policy| subject.verdict(policy, &matches));
     let planner = plan::Planner {
         args: &args,
         content: &content,
         bases: &bases,
         options: &options,
-        ignored: &ignored,
+        waivers,
         matches: &matches,
         policy: policy.as_ref().zip(evaluation.as_ref()),
-        published,
+        subject: &subject,
     };
     let plan = planner.run(session, advisories).await?;
     let gaps = render::gaps(&matches, &content, evaluation.as_ref());
@@ -396,38 +400,6 @@ fn counts(matches: &Matches) -> String {
     format!("{found} found, {fixable} with a fix, {suppressed} suppressed")
 }
 
-/// Moves the findings that the flags filter out into the suppressed list, where they remain
-/// visible.
-fn filter(matches: &mut Matches, args: &ScanArgs) {
-    let reason = |finding: &Finding| {
-        // Malware has no fixed version: the fix is to remove it.
-        if finding.is_malware() {
-            None
-        } else if args.ignore_states.contains(&finding.fix.state) {
-            let state = fix_word(finding.fix.state).replace('_', "-");
-            Some(("ignored_state", format!("--ignore-states {state}")))
-        } else if args.hides(finding.severity) {
-            let names: Vec<String> = args.severity.iter().map(ToString::to_string).collect();
-            Some(("severity", format!("--severity {}", names.join(","))))
-        } else if args.only_fixed && finding.fix.state != FixState::Fixed {
-            Some(("not_fixed", "--only-fixed".to_owned()))
-        } else {
-            None
-        }
-    };
-    let mut kept = Vec::new();
-    for finding in std::mem::take(&mut matches.findings) {
-        match reason(&finding) {
-            None => kept.push(finding),
-            Some((rule, reason)) => {
-                let rule = rule.to_owned();
-                matches.suppressed.push(Suppressed { finding, rule, reason });
-            }
-        }
-    }
-    matches.findings = kept;
-}
-
 /// Checks the age of the oldest data used, because a new generation may contain old feeds.
 fn check_age(session: &Session, matches: &Matches, max: Option<Duration>) -> Result<(), Failure> {
     let now = text::now();
@@ -472,5 +444,5 @@ pub(crate) async fn verdict(
     let products = vex::products(&content);
     let options = MatchOptions { attached_vex, products, ..MatchOptions::default() };
     let (_, matches) = find(session, &content, Arc::clone(dataset), &options).await?;
-    Ok(policy::evaluate(&policy, &content, &content.sbom, &matches, published.as_ref()))
+    Ok(Subject::new(&content, None, published.as_ref()).verdict(&policy, &matches))
 }

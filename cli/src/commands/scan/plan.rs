@@ -1,20 +1,21 @@
 //! Computes the fix plan of a scan, with the scan's own data, filters and CI gates.
 
+use super::ScanArgs;
 use super::bases::Bases;
 use super::data::Advisories;
 use super::document::secrets;
-use super::ignore::IgnoreFile;
+use super::policy::Subject;
 use super::render::ScanFormat;
 use super::target::Content;
-use super::{ScanArgs, filter};
+use super::waivers::ScanWaivers;
 use crate::exit::Failure;
 use crate::{Session, text};
 use kedge_api::kedge::fix_plan::FixPlan;
 use kedge_artifact::finding::{Finding, Matches};
 use kedge_artifact::sbom::Sbom;
+use kedge_assess::Adjustments;
 use kedge_matcher::MatchOptions;
 use kedge_plan::{Asset, BaseCandidate, Checks, CurrentBase, PolicyCheck, Prediction, Threshold};
-use kedge_policy::facts::PublishedVersions;
 use kedge_policy::{Action, Evaluation, Policy};
 use std::borrow::Cow;
 
@@ -24,10 +25,10 @@ pub(super) struct Planner<'a> {
     pub(super) content: &'a Content,
     pub(super) bases: &'a Bases,
     pub(super) options: &'a MatchOptions,
-    pub(super) ignored: &'a [IgnoreFile],
+    pub(super) waivers: ScanWaivers<'a>,
     pub(super) matches: &'a Matches,
     pub(super) policy: Option<(&'a Policy, &'a Evaluation)>,
-    pub(super) published: Option<&'a PublishedVersions>,
+    pub(super) subject: &'a Subject<'a>,
 }
 
 /// Fails if a plan is requested that no output can show.
@@ -72,19 +73,13 @@ impl Planner<'_> {
     }
 
     fn compute(&self, advisories: &Advisories<'_>) -> FixPlan {
-        let Self { args, content, bases, options, ignored, matches, policy, published } = *self;
-        let find = |sbom: &Sbom| {
-            let mut matches = advisories.find(sbom, options);
-            for file in ignored {
-                file.apply(sbom, &mut matches);
-            }
-            filter(&mut matches, args);
-            matches
-        };
+        let Self { args, content, bases, options, waivers, matches, policy, subject } = *self;
+        let adjustments = Adjustments { waivers: Some(&waivers), ..options.into() };
+        let find = |sbom: &Sbom| advisories.finder().find(sbom, adjustments);
         let evaluate = |prediction: &Prediction<'_>| {
             let (policy, _) = policy.expect("only a plan with a policy evaluates");
             let Prediction { sbom, matches, base: _ } = *prediction;
-            let evaluation = super::policy::evaluate(policy, content, sbom, matches, published);
+            let evaluation = subject.evaluate(policy, sbom, matches);
             self.as_gated(Cow::Owned(evaluation)).into_owned()
         };
         let current = policy.map(|(_, evaluation)| self.as_gated(Cow::Borrowed(evaluation)));

@@ -17,6 +17,7 @@ use kedge_artifact::not_checked::{NotChecked, not_checked};
 use kedge_artifact::problem::Problem;
 use kedge_layers::tree::PATHS_EXCLUDED;
 use kedge_matcher::{GO_BY_VERSION, KERNEL_HEADERS_SUPPRESSED, OS_BY_NVD};
+use kedge_policy::evaluation::with_cve;
 use kedge_policy::{Action, Evaluation};
 use kedge_sbom as documents;
 use std::str::FromStr;
@@ -135,13 +136,19 @@ impl Outcome<'_> {
     pub(super) fn report(&self) -> reports::Report<'_> {
         let copies = Copies::of(&self.content.sbom);
         let copied = self.matches.findings.iter().filter(|_| self.content.kind == "directory");
+        let advice = kedge_plan::Advice::new(&self.matches.findings);
         reports::Report {
             target: &self.content.name,
             is_image: self.content.kind == "image",
             prefix: self.content.prefix.as_deref(),
             directory: self.content.directory.as_deref(),
             distro: self.content.sbom.distro.as_ref().map(|distro| distro.label()),
-            findings: self.matches.findings.iter().map(Into::into).collect(),
+            findings: self
+                .matches
+                .findings
+                .iter()
+                .map(|it| reports::Entry::new(it, &advice))
+                .collect(),
             copies: copied.map(|finding| copies.others(finding)).collect(),
             gaps: self.gaps,
             steps: self.plan.map_or(&[], |plan| &plan.steps),
@@ -402,7 +409,8 @@ fn row(finding: &Finding, wide: bool, has_score: bool) -> Vec<Cell> {
         finding.package_version.as_str().into(),
         fixed,
         finding.package_kind.as_str().into(),
-        finding.vulnerability.as_str().into(),
+        // The wide formats have a column for CVE IDs, and programs read them.
+        if wide { &finding.vulnerability } else { finding.display_id() }.as_str().into(),
         Cell::severity(finding.severity),
         epss.into(),
         risk,
@@ -440,7 +448,7 @@ fn policy_text(policy: &Evaluation, style: crate::output::table::Style) -> Strin
             action_cell(finding.action.as_str()),
             finding.gate.as_str().into(),
             finding.trigger.as_str().into(),
-            finding.message.as_str().into(),
+            with_cve(finding.cve.as_deref(), &finding.message).into(),
             allowed.into(),
         ]);
     }

@@ -173,6 +173,10 @@ pub struct PolicyEvaluationFinding {
     pub allowlist_match: Option<PolicyFindingAllowlistMatch>,
     /// Whether the base image has the same finding. `null` if no comparison was requested.
     pub inherited_from_base: Option<bool>,
+    /// The CVE ID to display instead of `trigger_id`. Omitted unless the advisory has exactly one CVE,
+    /// under another ID.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kedge_cve: Option<String>,
 }
 
 /// The allowlist item that waived a finding.

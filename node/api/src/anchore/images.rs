@@ -135,6 +135,9 @@ pub struct AnchoreImage {
     /// Gaps in the analysis, one entry per kind. Present only when a single image is requested.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kedge_not_checked: Option<Vec<NotChecked>>,
+    /// The tag under which lists show the image. Omitted if it is the first tag.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kedge_name: Option<String>,
     /// Latest verdict of the active policy. Present only in paginated image lists.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kedge_verdict: Option<VerdictAction>,
@@ -156,6 +159,14 @@ pub struct AnchoreImage {
     pub annotations: BTreeMap<String, String>,
     pub created_at: Timestamp,
     pub last_updated: Timestamp,
+}
+
+impl AnchoreImage {
+    /// Returns the tag under which lists show the image.
+    #[must_use]
+    pub fn name(&self) -> Option<&str> {
+        self.kedge_name.as_deref().or(self.image_detail.first().map(|it| it.full_tag.as_str()))
+    }
 }
 
 /// Completeness of an analysis.

@@ -193,6 +193,9 @@ pub struct ImageReference {
     /// returns all tags.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kedge_more_tags: Option<u64>,
+    /// The tag under which lists show the image. Omitted if it is the first tag.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kedge_name: Option<String>,
 }
 
 /// A tag of an image.

@@ -6,8 +6,10 @@ use crate::anchore::checks::{
 use crate::anchore::content::{ImageContentSummary, PackageContent};
 use crate::anchore::images::AnalysisStatus;
 use crate::anchore::policies::{Policy, SourceMappingRule};
+use crate::anchore::vulnerabilities::HiddenCounts;
 use crate::anchore::vulnerabilities::ImagePackageVulnerability;
 use crate::kedge::findings::NotChecked;
+use crate::kedge::generations::FeedAge;
 use crate::query::{flag, parse_flag};
 use crate::routes::Access::InAccount;
 use crate::routes::{ApiFamily, Reads};
@@ -214,6 +216,12 @@ pub struct SourcePackageVulnerabilityResponse {
     /// Number of findings that decisions or exceptions accept. Omitted if zero.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kedge_accepted_count: Option<usize>,
+    /// The oldest feed that the result depends on. Omitted unless it is stale.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kedge_stale_feed: Option<FeedAge>,
+    /// The other findings that are not listed. Omitted if there are none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kedge_hidden: Option<HiddenCounts>,
 }
 
 /// The policy evaluation of a source repository.

@@ -64,12 +64,18 @@ pub struct VulnerabilitiesQuery {
     pub vendor_only: Option<bool>,
     /// Digest of the base image to compare with.
     pub base_digest: Option<String>,
+    /// Apply the waivers of this repository: `REGISTRY/REPOSITORY`. By default, a finding is open
+    /// unless it is closed in all of the image's repositories.
+    pub kedge_repository: Option<String>,
 }
 
 /// Query of `GET /v2/images/{image_digest}/vuln/{vuln_type}/cyclonedx-json`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(IntoParams))]
 pub struct VulnerabilityDocumentQuery {
+    /// Apply the waivers of this repository: `REGISTRY/REPOSITORY`. By default, a finding is open
+    /// unless it is closed in all of the image's repositories.
+    pub kedge_repository: Option<String>,
     /// Has no effect, because results always reflect the current feed data.
     #[serde(default, deserialize_with = "flag")]
     pub force_refresh: Option<bool>,
@@ -116,6 +122,9 @@ pub struct ImagePackageVulnerabilityResponse {
     /// Number of findings suppressed by exceptions. Omitted if zero.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kedge_accepted_count: Option<usize>,
+    /// The other findings that are not listed. Omitted if there are none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kedge_hidden: Option<HiddenCounts>,
 }
 
 /// ID of the item that shows that an image was not checked. It is for clients that read only the
@@ -192,6 +201,26 @@ pub struct ImagePackageVulnerability {
     /// `fixed`, `not_fixed`, `wont_fix`, `deferred` or `unknown`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kedge_fix_state: Option<String>,
+    /// The CVE ID to display instead of `vuln`. Omitted unless the advisory has exactly one CVE,
+    /// under another ID.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kedge_cve: Option<String>,
+    /// The version to upgrade to. Omitted unless the package's other findings need a later version
+    /// than `fix`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kedge_upgrade_to: Option<String>,
+}
+
+/// Numbers of findings that a list omits, besides the accepted findings.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
+pub struct HiddenCounts {
+    /// Closed by a VEX statement, an annotation or a decision.
+    pub not_affected: usize,
+    /// Suppressed by a matching rule.
+    pub suppressed: usize,
+    /// Open, but filtered out because the vendor will not fix them.
+    pub wont_fix: usize,
 }
 
 /// Whether a score comes from the primary source.

@@ -3,6 +3,7 @@
 //! the newest version.
 
 use crate::kedge::findings::NotChecked;
+use crate::kedge::generations::FeedAge;
 use crate::operation::Raw;
 use crate::routes::Access::InAccount;
 use crate::routes::ApiFamily;
@@ -111,7 +112,8 @@ pub struct VersionComposition {
 #[cfg_attr(test, derive(ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct CompositionRequest {
-    /// Digests of the images to add.
+    /// The images to add, as `[REGISTRY/REPOSITORY[:TAG]@]DIGEST`. The policy evaluates an image
+    /// under the tags that it was added with, or else under all its tags.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub images: Vec<String>,
     /// Tags to add. The version follows each tag to its current image.
@@ -135,6 +137,12 @@ pub struct VersionFindings {
     pub findings: Vec<VersionFinding>,
     /// Gaps, by member.
     pub not_checked: Vec<MemberGap>,
+    /// The oldest feed that the result depends on. Omitted unless it is stale.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stale_feed: Option<FeedAge>,
+    /// Number of the members' findings that are accepted, not affected or suppressed.
+    #[serde(default)]
+    pub hidden_count: usize,
 }
 
 /// A vulnerability in a package.
@@ -160,6 +168,10 @@ pub struct VersionFinding {
     pub summary: String,
     /// Indexes of the affected members in the version's `members` list.
     pub members: Vec<u32>,
+    /// The CVE ID to display instead of `vulnerability`. Omitted unless the advisory has exactly one CVE,
+    /// under another ID.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cve: Option<String>,
 }
 
 /// The gaps of one member.
@@ -209,8 +221,14 @@ pub struct VersionVerdict {
     pub action: Option<String>,
     /// Whether every member was fully checked and evaluated, and none has a `stop` verdict.
     pub passed: bool,
+    /// The worst `verdict` of any member. Omitted if there is no member.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub verdict: Option<String>,
     /// One verdict per member.
     pub verdicts: Vec<MemberVerdict>,
+    /// The oldest feed that the result depends on. Omitted unless it is stale.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stale_feed: Option<FeedAge>,
 }
 
 /// The verdict of one member.
@@ -222,6 +240,12 @@ pub struct MemberVerdict {
     /// `stop`, `warn` or `go`. Omitted if the member was not evaluated.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub action: Option<String>,
+    /// `stop`, `incomplete`, `warn` or `go`. Unlike `action`, it includes the gaps.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub verdict: Option<String>,
+    /// The name under which the member has this verdict. Omitted if the member was not evaluated.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
     /// Time of the evaluation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub at: Option<Timestamp>,

@@ -172,6 +172,13 @@ pub struct AssetRow {
     pub outdated: bool,
     #[cfg_attr(test, schema(inline))]
     pub verdict: AssetVerdict,
+    /// The name under which the asset has this verdict, which is the worst under any of its names.
+    /// Omitted if it has not been evaluated.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub verdict_name: Option<String>,
+    /// True if an input has changed since the verdict was stored. A gate evaluates the asset again.
+    #[serde(default)]
+    pub verdict_outdated: bool,
     #[cfg_attr(test, schema(inline))]
     pub status: AssetStatus,
     /// The reasons why the verdict or the findings may be incomplete.

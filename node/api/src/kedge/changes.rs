@@ -72,4 +72,8 @@ pub struct FindingChange {
     pub version: String,
     /// Versions that contain the fix.
     pub fix: Vec<String>,
+    /// The CVE ID to display instead of `vulnerability`. Omitted unless the advisory has exactly one CVE,
+    /// under another ID.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cve: Option<String>,
 }

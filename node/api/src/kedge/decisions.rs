@@ -281,6 +281,10 @@ pub struct Decision {
     pub revision: u32,
     /// Oldest first. Holds the first step and the latest 29.
     pub history: Vec<DecisionStep>,
+    /// The repositories that the scopes `repository` and `team` cover, sorted. Present only if one
+    /// decision is requested, by a user who is not limited to teams.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub repositories: Vec<String>,
 }
 
 /// A new decision, an edit or a renewal that awaits approval.

@@ -416,6 +416,10 @@ pub struct RowPackage {
     /// The lowest later version that fixes the finding. In an `upgrade` row, the highest of those
     /// versions among the group's findings. Empty if there is no fix.
     pub fixed_in: String,
+    /// The version to upgrade to, which also fixes the package's other open findings in the row's
+    /// asset. Empty if `fixed_in` is empty.
+    #[serde(default)]
+    pub upgrade_to: String,
     /// The package's first location in the asset. Set only in `finding` rows.
     pub path: String,
 }

@@ -23,7 +23,17 @@ operations! {
     /// Explain why a vulnerability is or is not reported for an image
     ExplainVulnerability: GET "/kedge/v1/images/{image_digest}/explain/{vulnerability}",
         InAccount(Permission::GetImage),
-        path(image_digest: String, vulnerability: String) => Explanation;
+        path(image_digest: String, vulnerability: String), query: ExplainQuery => Explanation;
+
+    /// List the findings of a source or uploaded SBOM, and the reason for each match
+    GetSourceFindings: GET "/kedge/v1/sources/{source_id}/findings",
+        InAccount(Permission::GetSource),
+        path(source_id: String), query: FindingsQuery => ImageFindings;
+
+    /// Explain why a vulnerability is or is not reported for a source or uploaded SBOM
+    ExplainSourceVulnerability: GET "/kedge/v1/sources/{source_id}/explain/{vulnerability}",
+        InAccount(Permission::GetSource),
+        path(source_id: String, vulnerability: String) => Explanation;
 }
 
 /// Query of `GET /kedge/v1/images/{image_digest}/findings`.
@@ -39,10 +49,21 @@ pub struct FindingsQuery {
     pub severity: Option<String>,
 }
 
+/// Query of `GET /kedge/v1/images/{image_digest}/explain/{vulnerability}`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
+#[serde(deny_unknown_fields)]
+pub struct ExplainQuery {
+    /// Apply the waivers of this repository: `REGISTRY/REPOSITORY`. By default, a finding is open
+    /// unless it is closed in all of the image's repositories.
+    pub repository: Option<String>,
+}
+
 /// Why a vulnerability is or is not reported for an image.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(ToSchema))]
 pub struct Explanation {
+    /// For a source, a hash of its ID.
     #[cfg_attr(test, schema(value_type = String))]
     pub image_digest: Digest,
     /// The requested vulnerability.
@@ -82,6 +103,7 @@ pub struct Absence {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(ToSchema))]
 pub struct ImageFindings {
+    /// For a source, a hash of its ID.
     #[cfg_attr(test, schema(value_type = String))]
     pub image_digest: Digest,
     /// Generation of the advisory data.
@@ -151,6 +173,10 @@ pub struct Finding {
     pub kev: Option<Kev>,
     /// Reason for the match.
     pub why: Why,
+    /// The CVE ID to display instead of `vulnerability`. Omitted unless the advisory has exactly one CVE,
+    /// under another ID.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cve: Option<String>,
 }
 
 /// A severity rating.

@@ -1,11 +1,14 @@
-//! The verdict history of sources and uploaded SBOMs.
+//! The verdict history and the CycloneDX reports of sources and uploaded SBOMs.
 
 use crate::anchore::images::VerdictAction;
+use crate::anchore::vulnerabilities::VulnerabilityDocumentQuery;
+use crate::operation::Raw;
 use crate::routes::Access::InAccount;
 use crate::routes::ApiFamily;
 use kedge_artifact::time::Timestamp;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 #[cfg(test)]
 use utoipa::ToSchema;
 
@@ -16,6 +19,17 @@ operations! {
     ListSourceVerdicts: GET "/kedge/v1/sources/{source_id}/verdicts",
         InAccount(Permission::GetSource),
         path(source_id: String) => SourceVerdictList;
+
+    /// Get a source's SBOM and vulnerabilities as CycloneDX JSON
+    GetSourceCyclonedxJson: GET "/kedge/v1/sources/{source_id}/vuln/{vuln_type}/cyclonedx-json",
+        InAccount(Permission::GetSource),
+        path(source_id: String, vuln_type: String), query: VulnerabilityDocumentQuery => Value;
+
+    /// Get a source's SBOM and vulnerabilities as CycloneDX XML
+    GetSourceCyclonedxXml: GET "/kedge/v1/sources/{source_id}/vuln/{vuln_type}/cyclonedx-xml",
+        InAccount(Permission::GetSource),
+        path(source_id: String, vuln_type: String), query: VulnerabilityDocumentQuery => Raw,
+        .produces("application/xml");
 }
 
 /// The verdict history of a source under the active policy.

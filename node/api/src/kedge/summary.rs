@@ -105,7 +105,7 @@ pub struct VerdictCounts {
     pub warn: u64,
     /// Blocked.
     pub stop: u64,
-    /// Not evaluated.
+    /// Not evaluated, or incomplete.
     pub none: u64,
 }
 

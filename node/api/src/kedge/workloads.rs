@@ -149,6 +149,13 @@ pub struct WorkloadImage {
     pub id: Option<String>,
     #[cfg_attr(test, schema(inline))]
     pub verdict: AssetVerdict,
+    /// The name under which the image has this verdict. It is the name that the workload runs, unless
+    /// that has no tag or a tag that has not pointed to the image. Omitted if there is no verdict.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub verdict_name: Option<String>,
+    /// True if an input has changed since the verdict was stored. A gate evaluates the image again.
+    #[serde(default)]
+    pub verdict_outdated: bool,
     /// The reasons why the verdict or the findings may be incomplete.
     pub gaps: Vec<String>,
 }

@@ -53,7 +53,11 @@ const READS: &[&str] = &[
     "/v2/images/{image_digest}/vuln/{vuln_type}",
     // These find their source with `find_source`.
     "/kedge/v1/sources/{source_id}/fix-plan",
+    "/kedge/v1/sources/{source_id}/explain/{vulnerability}",
+    "/kedge/v1/sources/{source_id}/findings",
     "/kedge/v1/sources/{source_id}/verdicts",
+    "/kedge/v1/sources/{source_id}/vuln/{vuln_type}/cyclonedx-json",
+    "/kedge/v1/sources/{source_id}/vuln/{vuln_type}/cyclonedx-xml",
     "/v2/sources/{source_id}",
     "/v2/sources/{source_id}/check",
     "/v2/sources/{source_id}/content",

@@ -75,6 +75,7 @@ fn exclusive_findings(own: &Matches, other: &Matches) -> Vec<Finding> {
 
 fn finding_change(finding: Finding) -> FindingChange {
     FindingChange {
+        cve: finding.other_display_id(),
         vulnerability: finding.vulnerability,
         severity: finding.severity.as_str().to_owned(),
         known_exploited: finding.kev.is_some(),

@@ -47,6 +47,12 @@ impl ImageView {
     pub(crate) fn whole(image: Image) -> Self {
         Self { tags: image.tags.clone(), image, more_tags: 0, dockerfile: None }
     }
+
+    /// Returns the displayed name, unless it is the first tag.
+    pub(crate) fn other_name(&self) -> Option<String> {
+        let first = self.tags.first()?.full_tag();
+        kedge_actors::checks::names::display(&self.tags).filter(|name| *name != first)
+    }
 }
 
 impl From<ListedImage> for ImageView {

@@ -6,10 +6,13 @@ use crate::error::AppError;
 use crate::findings::list::{Reader, to_finding_counts, to_kind};
 use crate::handler::Handlers;
 use crate::identity::Identity;
+use kedge_actors::estate::StoredVerdict;
 use kedge_actors::estate::finding_list::{
     Asset, AssetFilter, AssetKind, AssetReader, AssetRisk, AssetState, FindingFilter, Progress,
     Tally,
 };
+use kedge_actors::estate::finding_list::{AssetSnapshot, FingerprintRules};
+use kedge_actors::reconcile::freshness::AccountInputs;
 use kedge_api::kedge::assets::{
     AssetOrder, AssetPage, AssetRow, AssetStatus, AssetVerdict, BaseImageName, ListAssets,
     ListAssetsQuery, Operations,
@@ -17,7 +20,7 @@ use kedge_api::kedge::assets::{
 use kedge_api::kedge::finding_list::ListFindingsQuery;
 use kedge_artifact::advisory::SeverityRank;
 use kedge_artifact::digest::Digest;
-use kedge_model::evaluation::Action;
+use kedge_policy::Outcome;
 use std::cmp::{Ordering, Reverse};
 use std::collections::HashMap;
 
@@ -129,8 +132,22 @@ async fn list_assets(
         order: sort.unwrap_or(AssetOrder::Verdict),
         window: Window { offset: query.offset, limit: query.limit },
     };
-    let (estate, filter) = (cx.system().estate(), listing.assets.clone());
-    Ok(estate.read_assets(&caller.account, filter, move |reader| listing.answer(reader)).await?)
+
+    let evaluator = cx.system().evaluator();
+    let current = evaluator.account_inputs(&caller.account).await?;
+    let rules = current.as_ref().map(AccountInputs::fingerprint_rules);
+    let filter = listing.assets.clone();
+    let answer = move |reader: &AssetReader<'_>| listing.answer(reader, rules.as_ref());
+    let (mut page, snapshots) =
+        cx.system().estate().read_assets(&caller.account, filter, answer).await?;
+
+    if let Some(current) = current {
+        for (row, snapshot) in page.rows.iter_mut().zip(&snapshots) {
+            let names = snapshot.asset.verdict_names();
+            row.verdict_outdated = evaluator.is_outdated(&current, snapshot, &names).await;
+        }
+    }
+    Ok(page)
 }
 
 impl Listing {
@@ -147,7 +164,12 @@ impl Listing {
         self.kind.is_none_or(|kind| kind == asset.kind)
     }
 
-    fn answer(&self, reader: &AssetReader<'_>) -> AssetPage {
+    /// Also returns a snapshot for each row, if there is an active policy.
+    fn answer(
+        &self,
+        reader: &AssetReader<'_>,
+        rules: Option<&FingerprintRules>,
+    ) -> (AssetPage, Vec<AssetSnapshot>) {
         let mut states = reader.assets();
         states.retain(|it| self.matches(it.asset) && self.status.is_none_or(|s| s == status(it)));
         if let Some(exploited) = self.exploited {
@@ -173,13 +195,16 @@ impl Listing {
         page.older_count = older.count() as u64;
         page.row_count = states.len() as u64;
         page.base_images = base_images(&states);
+
+        let mut snapshots = Vec::new();
         if self.window.limit > 0 {
             let (states, next_offset) = self.sorted(reader, states);
             let rows = states.iter().zip(reader.risks(&states));
             page.rows = rows.map(|(state, risk)| self.row(reader, state, &risk)).collect();
             page.next_offset = next_offset;
+            snapshots.extend(rules.into_iter().flat_map(|rules| reader.snapshots(&states, rules)));
         }
-        page
+        (page, snapshots)
     }
 
     fn containers(&self, asset: &Asset) -> u64 {
@@ -227,8 +252,10 @@ impl Listing {
             current: asset.is_latest || containers > 0,
             outdated: asset.is_outdated,
             verdict: verdict(state),
+            verdict_name: asset.verdict().map(|verdict| verdict.name.clone()),
+            verdict_outdated: false,
             status: status(state),
-            gaps: gaps(reader, state),
+            gaps: gaps(reader, state, asset.verdict()),
             finding_count: risk.map(|it| it.tally.total()),
             findings: risk.map(|it| to_finding_counts(&it.tally, reader.has_kev_data)),
             overdue_count: risk.map(|it| it.overdue_count),
@@ -317,17 +344,16 @@ pub(crate) const fn urgency(verdict: AssetVerdict) -> u64 {
     }
 }
 
-pub(crate) fn verdict(state: &AssetState<'_>) -> AssetVerdict {
-    let is_complete = state.progress == Progress::Checked && !state.has_gaps;
-    state.asset.verdict.map_or(AssetVerdict::Incomplete, |action| to_verdict(action, !is_complete))
+fn verdict(state: &AssetState<'_>) -> AssetVerdict {
+    to_verdict(state.outcome(state.asset.verdict()))
 }
 
-pub(crate) const fn to_verdict(action: Action, has_gaps: bool) -> AssetVerdict {
-    match (action, has_gaps) {
-        (Action::Stop, _) => AssetVerdict::Stop,
-        (Action::Warn | Action::Go, true) => AssetVerdict::Incomplete,
-        (Action::Warn, false) => AssetVerdict::Warn,
-        (Action::Go, false) => AssetVerdict::Go,
+pub(crate) const fn to_verdict(outcome: Outcome) -> AssetVerdict {
+    match outcome {
+        Outcome::Stop => AssetVerdict::Stop,
+        Outcome::Incomplete => AssetVerdict::Incomplete,
+        Outcome::Warn => AssetVerdict::Warn,
+        Outcome::Go => AssetVerdict::Go,
     }
 }
 
@@ -340,15 +366,19 @@ const fn status(state: &AssetState<'_>) -> AssetStatus {
 }
 
 /// Describes why the verdict or the findings of an asset may be incomplete.
-pub(crate) fn gaps(reader: &AssetReader<'_>, state: &AssetState<'_>) -> Vec<String> {
+pub(crate) fn gaps(
+    reader: &AssetReader<'_>,
+    state: &AssetState<'_>,
+    verdict: Option<&StoredVerdict>,
+) -> Vec<String> {
     let mut gaps = match state.progress {
         Progress::Analyzing => return vec!["analysis in progress".to_owned()],
         Progress::Matching if reader.has_data => return vec!["matching in progress".to_owned()],
         Progress::Matching => return vec!["no vulnerability data".to_owned()],
         Progress::Failed(error) => return vec![format!("failed: {error}")],
-        Progress::Checked => reader.gaps(state),
+        Progress::Checked => reader.gaps(state, verdict),
     };
-    if state.asset.verdict.is_none() {
+    if verdict.is_none() {
         let text = match (state.asset.is_latest, state.asset.kind) {
             (true, _) => "not evaluated",
             (false, AssetKind::Image) => "not evaluated, because its tag has moved",

@@ -2,13 +2,20 @@
 
 use crate::assets::images;
 use crate::error::AppError;
-use crate::findings::vulnerabilities::{self, Selection};
+use crate::findings::checks::image_names;
+use crate::findings::vulnerabilities::{Class, Selection, parse_repository, select_findings};
+use crate::handler::{JSON, Response, unknown};
 use crate::identity::Identity;
 use crate::{Context, blocking};
+use kedge_api::anchore::vulnerabilities::{VULNERABILITY_TYPES, VulnerabilityDocumentQuery};
+use kedge_artifact::finding::Matches;
 use kedge_artifact::time::Timestamp;
-use kedge_model::image::Image;
+use kedge_model::asset::{AssetRow, StoredAsset};
+use kedge_model::image::{Image, ImageTag};
 use kedge_model::permission::Permission;
 use kedge_sbom::{DocumentInfo, Format, findings_to_json, findings_to_xml, write};
+use kedge_state::version;
+use std::sync::Arc;
 
 pub(crate) use kedge_sbom::FindingDetails;
 
@@ -22,10 +29,18 @@ pub(crate) enum SbomFormat {
     Spdx,
 }
 
-fn document_name(image: &Image) -> String {
-    match image.tags.first() {
-        Some(tag) => tag.full_tag(),
-        None => image.digest.to_string(),
+/// Returns the name that earlier releases gave an image in documents: its newest tag. Serial numbers
+/// and the order of an application's members depend on it, so it stays until the next new tag.
+pub(crate) fn name_before_upgrade(cx: &Context, image: &Image) -> Result<Option<String>, AppError> {
+    let since = cx.handle().read(version::stable_names_since)?;
+    let is_earlier = since.is_none_or(|since| image.tags.iter().all(|tag| tag.detected_at < since));
+    Ok(image.tags.first().filter(|_| is_earlier).map(ImageTag::full_tag))
+}
+
+fn document_name(cx: &Context, image: &Image) -> Result<Option<String>, AppError> {
+    match name_before_upgrade(cx, image)? {
+        Some(name) => Ok(Some(name)),
+        None => Ok(image_names(cx, image)?.as_names().display().map(str::to_owned)),
     }
 }
 
@@ -54,32 +69,58 @@ pub(crate) async fn sbom_document(
     blocking(move || write(&sbom, format, &info)).await
 }
 
-/// Returns the name, creation time and serial number for an image's documents.
-async fn document_info(cx: &Context, image: &Image) -> Result<DocumentInfo, AppError> {
-    let stored = cx.system().results().sbom_bytes(image).await?;
-    let config = cx.system().results().config_bytes(image).await?;
-    let name = document_name(image);
+/// Returns the name, creation time and serial number for an asset's documents.
+pub(crate) async fn document_info(
+    cx: &Context,
+    asset: &dyn StoredAsset,
+) -> Result<DocumentInfo, AppError> {
+    let stored = cx.system().results().sbom_bytes(asset).await?;
+    let (name, config) = match asset.row() {
+        AssetRow::Source(source) => (source.name.to_string(), Vec::new()),
+        AssetRow::Image(image) => {
+            let name = document_name(cx, image)?;
+            let config = cx.system().results().config_bytes(image).await?;
+            (name.unwrap_or_else(|| image.digest.to_string()), config)
+        }
+    };
     blocking(move || DocumentInfo::of_stored(&stored, name, creation_time(&config))).await
 }
 
-/// Returns the SBOM of an analyzed image with its vulnerabilities, as CycloneDX JSON or XML.
+/// Returns an asset's SBOM with its vulnerabilities, as CycloneDX JSON or XML.
 pub(crate) async fn vulnerability_document(
     cx: &Context,
-    caller: &Identity,
-    digest: &str,
-    selection: &Selection,
-    details: FindingDetails,
+    asset: &dyn StoredAsset,
+    vuln_type: &str,
+    query: VulnerabilityDocumentQuery,
     is_xml: bool,
-) -> Result<Vec<u8>, AppError> {
-    let report = vulnerabilities::vulnerabilities(cx, caller, digest, selection).await?;
-    let sbom = cx.system().results().sbom(&report.image).await?;
-    let info = document_info(cx, &report.image).await?;
+) -> Result<Response, AppError> {
+    let VulnerabilityDocumentQuery {
+        force_refresh: _,
+        include_vuln_description,
+        include_annotation_detail,
+        vendor_only,
+        kedge_repository,
+    } = query;
+    let name = parse_repository(kedge_repository.as_deref())?.filter(|_| asset.image().is_some());
+    let class = Class::parse(vuln_type)
+        .ok_or_else(|| unknown("vulnerability type", VULNERABILITY_TYPES))?;
+    let selection = Selection { class, vendor_only: vendor_only.unwrap_or(true), base: None };
+    let details = FindingDetails {
+        texts: include_vuln_description.unwrap_or(false),
+        remarks: include_annotation_detail.unwrap_or(false),
+    };
+
+    let sbom = cx.system().results().sbom(asset).await?;
+    let matches = cx.system().matcher().findings(asset, name.as_ref(), Arc::clone(&sbom)).await?;
+    let selected = select_findings(asset, &matches, &Matches::default(), &selection);
+    let info = document_info(cx, asset).await?;
+
     blocking(move || {
-        let all = &report.matches.findings;
-        let findings: Vec<_> = report.chosen.iter().map(|chosen| &all[chosen.index]).collect();
-        match is_xml {
-            true => findings_to_xml(&sbom, &info, &findings, details),
-            false => findings_to_json(&sbom, &info, &findings, details),
+        let findings: Vec<_> = selected.iter().map(|it| &matches.findings[it.index]).collect();
+        if is_xml {
+            Response::bytes("application/xml", findings_to_xml(&sbom, &info, &findings, details))
+        } else {
+            Response::bytes(JSON, findings_to_json(&sbom, &info, &findings, details))
         }
     })
     .await

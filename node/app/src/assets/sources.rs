@@ -36,6 +36,6 @@ pub(crate) async fn load_source_sbom(
     id: &str,
 ) -> Result<(Source, Arc<Sbom>), AppError> {
     let source = find_source(cx, caller, id).await?;
-    let sbom = cx.system().results().sbom(&source.as_image()).await?;
+    let sbom = cx.system().results().sbom(&source).await?;
     Ok((source, sbom))
 }

@@ -4,6 +4,8 @@
 //! contains the handler and the response conversions, which scans and sources share.
 
 pub(crate) mod anchore;
+pub(crate) mod required_feeds;
+pub(crate) mod stale_feeds;
 
 use crate::Context;
 use crate::assets::images;
@@ -13,11 +15,11 @@ use crate::findings::policies::policy_not_found;
 use crate::findings::signatures::{failed_lookup, lacks_signature};
 use crate::identity::Identity;
 use crate::limits::SIGNATURE_WAIT;
-use crate::text::untagged;
 use kedge_actors::checks::history::changed_inputs;
+use kedge_actors::checks::names::ImageNames;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::reference::Reference;
-use kedge_model::image::{Image, ImageTag};
+use kedge_model::image::Image;
 use kedge_model::permission::Permission;
 use kedge_policy::evaluation::EvaluationProblem;
 use kedge_state::policy;
@@ -34,8 +36,10 @@ pub(crate) type MemoryBudget = kedge_actors::checks::memory::MemoryBudget;
 pub(crate) struct CheckInput {
     /// Defaults to the active policy.
     pub policy_id: Option<String>,
-    /// The tag to evaluate the image under.
+    /// The tag to evaluate the image under, or its digest for the worst verdict under any tag.
     pub tag: String,
+    /// Whether the response lists the policy findings.
+    pub detail: bool,
     /// Also return earlier evaluations.
     pub history: bool,
     /// Evaluate now without storing the result. The image does not need to have `tag`.
@@ -74,7 +78,7 @@ pub(crate) fn full_tag(text: &str) -> Result<String, AppError> {
     reference.full_tag().filter(|_| reference.digest.is_none()).ok_or_else(invalid_tag)
 }
 
-fn parse_tag(text: &str) -> Result<Reference, AppError> {
+pub(crate) fn parse_tag(text: &str) -> Result<Reference, AppError> {
     text.parse().map_err(|error| AppError::invalid(format!("tag: {error}")))
 }
 
@@ -82,31 +86,33 @@ fn invalid_tag() -> AppError {
     AppError::invalid("tag must be of the form registry/repository:tag")
 }
 
-/// Returns the tag under which a policy evaluates an image, preferring the reference as written.
-/// Mappings and lists match on names, and another tag of the image may have less strict rules.
-pub(crate) fn evaluation_tag(
-    tags: &[ImageTag],
-    digest: &Digest,
-    reference: Option<&Reference>,
-) -> Option<String> {
-    let Some(reference) = reference else { return tags.first().map(ImageTag::full_tag) };
-    reference.full_tag().or_else(|| {
-        let is_same_repository = |it: &&ImageTag| {
-            it.registry == reference.registry && it.repository == reference.repository
-        };
-        let known = tags.iter().find(is_same_repository).map(ImageTag::full_tag);
-        known.or_else(|| Some(format!("{}:{}", reference.name(), untagged(digest))))
-    })
+pub(crate) fn image_names(cx: &Context, image: &Image) -> Result<ImageNames, AppError> {
+    Ok(cx.system().evaluator().names(image)?)
 }
 
+/// Returns the tags that a check selects, of which the worst verdict counts. `reference` is `None`
+/// if the check names only the digest.
+///
 /// Anchore's admission controller sends the pod's image reference, which may contain the digest of
 /// the image or of its image index.
-fn tag_to_check(image: &Image, reference: &Reference) -> Result<String, AppError> {
+pub(crate) fn tags_to_check(
+    cx: &Context,
+    image: &Image,
+    reference: Option<&Reference>,
+) -> Result<Vec<String>, AppError> {
     let is_other = |digest: Digest| digest != image.digest && digest != image.parent_digest;
-    if reference.digest.is_some_and(is_other) {
+    if reference.and_then(|reference| reference.digest).is_some_and(is_other) {
         return Err(AppError::invalid("tag contains the digest of a different image"));
     }
-    evaluation_tag(&image.tags, &image.digest, Some(reference)).ok_or_else(invalid_tag)
+    if let Some(tag) = reference.filter(|it| it.digest.is_none()).and_then(Reference::full_tag) {
+        return Ok(vec![tag]);
+    }
+
+    let names = image_names(cx, image)?;
+    Ok(match reference {
+        Some(reference) => names.as_names().for_reference(reference, &image.digest),
+        None => names.as_names().own().into_iter().map(str::to_owned).collect(),
+    })
 }
 
 fn evaluation_not_found() -> AppError {
@@ -130,48 +136,60 @@ pub(crate) async fn check_image(
     input: &CheckInput,
     memory: &MemoryBudget,
 ) -> Result<ImageEvaluations, AppError> {
-    let reference = parse_tag(&input.tag)?;
+    let reference = (input.tag != digest).then(|| parse_tag(&input.tag)).transpose()?;
     let image = images::analyzed_image(cx, caller, digest, Permission::GetImageEvaluation).await?;
-    let tag = tag_to_check(&image, &reference)?;
+    let tags = tags_to_check(cx, &image, reference.as_ref())?;
     let policy_id = resolve_policy_id(cx, caller, input.policy_id.as_deref()).await?;
-    let base =
-        match ancestors::resolve_base_digest(cx, caller, &image, input.base.as_deref()).await? {
-            Some(base) => Some(evaluate_base(cx, caller, &base, &tag, &policy_id, memory).await?),
-            None => None,
-        };
-    let checked = |image, evaluations| {
-        Ok(ImageEvaluations {
-            image,
-            tag: tag.clone(),
-            policy_id: policy_id.clone(),
-            evaluations,
-            base,
-        })
-    };
-    if !input.interactive && !image.tags.iter().any(|seen| seen.full_tag() == tag) {
+    let base = ancestors::resolve_base_digest(cx, caller, &image, input.base.as_deref()).await?;
+
+    let has_had = |tag: &String| image.tags.iter().any(|seen| seen.full_tag() == *tag);
+    if !input.interactive && !tags.first().is_some_and(has_had) {
         return Err(evaluation_not_found());
     }
+
     let (evaluator, signatures) = (cx.system().evaluator(), cx.system().signatures());
-    let evaluate = || match input.interactive {
-        true => evaluator.evaluate(&image, &tag, Some(&policy_id), false, memory),
-        false => Box::pin(evaluator.check(&image, &tag, &policy_id, memory)),
-    };
     signatures.ensure_looked_up(&image, SIGNATURE_WAIT).await;
-    let mut current = evaluate().await?;
+    let check = || async {
+        let tag = evaluator.worst_tag(&image, tags.clone(), &policy_id).await?;
+        let tag = tag.ok_or_else(evaluation_not_found)?;
+        let verdict = if input.interactive {
+            evaluator.evaluate(&image, &tag, Some(&policy_id), false, memory).await?
+        } else {
+            evaluator.check(&image, &tag, &policy_id, memory).await?
+        };
+        Ok::<_, AppError>(verdict)
+    };
+
+    let mut current = check().await?;
     // A pipeline signs an image only seconds before it checks the image.
     if lacks_signature(&current.detail) {
         signatures.retry(&image, None, SIGNATURE_WAIT).await;
-        current = evaluate().await?;
+        // Comparing the tags needs a share of its own.
+        memory.release().await;
+        current = check().await?;
     }
+
+    if input.detail {
+        evaluator.add_cves(&image, &mut current).await?;
+    }
+
+    let tag = current.evaluation.tag.clone();
+    let base = match base {
+        Some(base) => Some(evaluate_base(cx, caller, &base, &tag, &policy_id, memory).await?),
+        None => None,
+    };
+
     // The warning is not stored, because a registry outage would add a verdict for every image.
     let warning = failed_lookup(cx, &image)?
         .map(|it| EvaluationProblem::warn("AttachmentLookupWarning", it.message));
     current.detail.problems.extend(warning);
+    current.detail.problems.extend(stale_feeds::warning(cx, &image).await?);
+
     let evaluations = match input.history && !input.interactive {
         true => evaluator.history(current, memory).await?,
         false => vec![current],
     };
-    checked(image, evaluations)
+    Ok(ImageEvaluations { image, tag, policy_id, evaluations, base })
 }
 
 async fn evaluate_base(
@@ -200,41 +218,5 @@ pub(crate) async fn resolve_policy_id(
     match found? {
         Some(policy) => Ok(policy.id),
         None => Err(policy_not_found("policy not found")),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use kedge_artifact::time::Timestamp;
-
-    #[test]
-    fn evaluates_an_image_under_the_requested_name() {
-        let seen = |registry: &str, tag: &str| ImageTag {
-            registry: registry.to_owned(),
-            repository: "app".to_owned(),
-            tag: tag.to_owned(),
-            detected_at: Timestamp(0),
-        };
-        let tags = [seen("sandbox.io", "1"), seen("prod.io", "2")];
-        let digest = Digest::of(b"image");
-        let name = |reference: &str| {
-            let reference: Reference = reference.parse().unwrap();
-            evaluation_tag(&tags, &digest, Some(&reference)).unwrap()
-        };
-        assert_eq!(name("prod.io/app:1"), "prod.io/app:1");
-        assert_eq!(name(&format!("prod.io/app@{digest}")), "prod.io/app:2");
-        assert!(name(&format!("other.io/app@{digest}")).starts_with("other.io/app:sha256-"));
-        assert_eq!(evaluation_tag(&tags, &digest, None).unwrap(), "sandbox.io/app:1");
-    }
-
-    #[test]
-    fn tags_are_completed_and_checked() {
-        assert_eq!(full_tag("alpine:3").unwrap(), "docker.io/library/alpine:3");
-        assert_eq!(full_tag("q.io:5000/a/b").unwrap(), "q.io:5000/a/b:latest");
-        let digest = format!("q.io/a@sha256:{}", "0".repeat(64));
-        for bad in ["", "https://q.io/a", "A:1", digest.as_str()] {
-            assert_eq!(full_tag(bad).unwrap_err().status(), 400, "{bad}");
-        }
     }
 }

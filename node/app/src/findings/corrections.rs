@@ -1,25 +1,19 @@
 //! Corrections, which change a package's name, version or CPE before matching.
-//!
-//! Every change reevaluates the images that the old or new rule may apply to.
 
 use crate::Context;
 use crate::error::AppError;
 use crate::findings::alerts::anchore::invalid_choice;
-use crate::findings::exceptions::queue_remaining_evaluations;
 use crate::handler::Handlers;
 use crate::identity::Identity;
 use kedge_actors::checks::corrections::rule as to_matcher_rule;
-use kedge_actors::estate::OutdatedImages;
 use kedge_api::anchore::corrections::{
     AddCorrection, CORRECTION_TYPE, Correction, CorrectionFieldMatch, CorrectionMatch,
     CorrectionsQuery, DeleteCorrectionByUuid, GetCorrectionByUuid, GetCorrections, Operations,
     UpdateCorrectionByUuid,
 };
-use kedge_artifact::digest::Digest;
 use kedge_model::correction::{self, Answer, Change, Rule};
 use kedge_model::rejection::{Rejection, RejectionCode};
 use kedge_state::correction as state;
-use std::collections::BTreeSet;
 
 pub(crate) fn handlers() -> Handlers<Operations> {
     Handlers::new()
@@ -66,12 +60,9 @@ async fn add_correction(
 ) -> Result<Correction, AppError> {
     let rule = parse_rule(body)?;
     to_matcher_rule(&rule).check().map_err(AppError::invalid)?;
-    let OutdatedImages { first: images, rest } = affected_images(cx, caller, &[&rule]).await?;
     let account = caller.account.clone();
-    let change = Change::Add { account, rule, images };
-    let saved = save_correction(cx, caller, change).await?;
-    queue_remaining_evaluations(cx, caller, &rest).await;
-    Ok(saved)
+    let change = Change::Add { account, rule, images: Vec::new() };
+    save_correction(cx, caller, change).await
 }
 
 async fn update_correction_by_uuid(
@@ -80,14 +71,11 @@ async fn update_correction_by_uuid(
     UpdateCorrectionByUuid { uuid, body }: UpdateCorrectionByUuid,
 ) -> Result<Correction, AppError> {
     let rule = parse_rule(body)?;
-    let stored = existing_correction(cx, caller, &uuid)?;
+    existing_correction(cx, caller, &uuid)?;
     to_matcher_rule(&rule).check().map_err(AppError::invalid)?;
-    let OutdatedImages { first: images, rest } =
-        affected_images(cx, caller, &[&stored.rule, &rule]).await?;
-    let change = Change::Update { account: caller.account.clone(), id: uuid, rule, images };
-    let saved = save_correction(cx, caller, change).await?;
-    queue_remaining_evaluations(cx, caller, &rest).await;
-    Ok(saved)
+    let change =
+        Change::Update { account: caller.account.clone(), id: uuid, rule, images: Vec::new() };
+    save_correction(cx, caller, change).await
 }
 
 async fn delete_correction_by_uuid(
@@ -95,28 +83,10 @@ async fn delete_correction_by_uuid(
     caller: &Identity,
     DeleteCorrectionByUuid { uuid }: DeleteCorrectionByUuid,
 ) -> Result<(), AppError> {
-    let stored = existing_correction(cx, caller, &uuid)?;
-    let OutdatedImages { first: images, rest } =
-        affected_images(cx, caller, &[&stored.rule]).await?;
-    let change = Change::Delete { account: caller.account.clone(), id: uuid, images };
+    existing_correction(cx, caller, &uuid)?;
+    let change = Change::Delete { account: caller.account.clone(), id: uuid, images: Vec::new() };
     cx.propose(caller.caller(), change.into()).await?;
-    queue_remaining_evaluations(cx, caller, &rest).await;
     Ok(())
-}
-
-/// Returns the images with a package that one of the rules may match.
-async fn affected_images(
-    cx: &Context,
-    caller: &Identity,
-    rules: &[&Rule],
-) -> Result<OutdatedImages, AppError> {
-    let mut images = BTreeSet::new();
-    for rule in rules {
-        let correction = to_matcher_rule(rule);
-        let found = cx.system().estate().corrected_by(&caller.account, &correction).await?;
-        images.extend(found.into_iter().map(|image| image.digest));
-    }
-    Ok(OutdatedImages::from(images.into_iter().collect::<Vec<Digest>>()))
 }
 
 async fn save_correction(

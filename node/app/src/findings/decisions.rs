@@ -24,8 +24,13 @@ use kedge_model::limits::DECISIONS_SIZE_MAX;
 use kedge_model::message;
 use kedge_model::permission::Permission;
 use kedge_model::rejection::{Rejection, RejectionCode};
+use kedge_model::team::NO_TEAM;
 use kedge_model::triage::{Notice, TICKET_EVENT};
 use kedge_state::{decision as state, team, triage};
+use std::collections::BTreeSet;
+
+/// Maximum number of repositories that a warning names.
+const WARNING_NAMES_MAX: usize = 3;
 
 pub(crate) fn handlers() -> Handlers<Operations> {
     Handlers::new()
@@ -100,6 +105,41 @@ const fn closes_findings(action: DecisionAction) -> bool {
     matches!(action, DecisionAction::Accept | DecisionAction::NotAffected)
 }
 
+/// Explains how a decision applies to images that are in several repositories.
+fn repository_warnings(proposal: &Proposal, scope: Scope) -> Vec<String> {
+    let list = |names: &BTreeSet<String>| {
+        let first: Vec<&str> = names.iter().take(WARNING_NAMES_MAX).map(String::as_str).collect();
+        match names.len() - first.len() {
+            0 => first.join(", "),
+            more => format!("{} and {more} more", first.join(", ")),
+        }
+    };
+
+    let mut warnings = Vec::new();
+    if scope == Scope::Asset && !proposal.added_repositories.is_empty() {
+        warnings.push(format!(
+            "This decision covers a selected image under all its names, in {}. To cover one \
+             repository, use the scope 'repository'.",
+            list(&proposal.added_repositories)
+        ));
+    } else if !proposal.added_repositories.is_empty() {
+        warnings.push(format!(
+            "This decision also covers all builds in {}, because a selected image is there too. \
+             To leave them out, filter by repository.",
+            list(&proposal.added_repositories)
+        ));
+    }
+    if !proposal.omitted_repositories.is_empty() {
+        warnings.push(format!(
+            "This decision does not cover {}, where a selected image is too. Its verdict there \
+             does not change, and lists show its findings as open. To cover the image under every \
+             name, use the scope 'asset'.",
+            list(&proposal.omitted_repositories)
+        ));
+    }
+    warnings
+}
+
 async fn draft(
     cx: &Context,
     caller: &Identity,
@@ -120,6 +160,7 @@ async fn draft(
             proposal.closed_count
         ));
     }
+    warnings.extend(repository_warnings(&proposal, scope));
     if proposal.selected.vulnerabilities.is_empty() {
         warnings.push("The selection has no findings that this decision could cover.".to_owned());
     }
@@ -132,7 +173,8 @@ async fn draft(
     if exceeds_teams {
         proposal.covered = proposal.selected.clone();
         let text = "This decision would cover assets outside the teams in which you may decide. \
-                    Select only the findings of those teams, and use the scope 'asset'.";
+                    Select only the findings of those teams, and use the scope 'asset'. For an image that is also in \
+                    another team's repository, filter by your repository and use the scope 'repository'.";
         warnings.push(text.to_owned());
     }
     Ok(Draft { query, scope, proposal, warnings, pending_count: coverage.pending, exceeds_teams })
@@ -151,7 +193,10 @@ async fn reaches_other_teams(
         return Ok(true);
     }
     match scope {
-        Scope::Asset => Ok(false),
+        // The decision would also apply under the names in the repositories of other teams.
+        Scope::Asset => {
+            Ok(proposal.shared_teams.iter().any(|it| it != NO_TEAM && !teams.contains(it)))
+        }
         Scope::Account => Ok(true),
         Scope::Repository | Scope::Team => {
             let own = cx.team_assets(&caller.account, teams).await?;
@@ -306,7 +351,13 @@ async fn get_decision(
     let row = row.filter(|row| is_within(row, &teams));
     let missing =
         || Rejection::of(RejectionCode::DecisionNotFound, message::decision_not_found(&id));
-    Ok(to_decision(row.ok_or_else(missing)?, cx.now()))
+    let row = row.ok_or_else(missing)?;
+
+    let repositories = match teams {
+        Some(_) => Vec::new(),
+        None => cx.system().matcher().covered_repositories(&row).await?,
+    };
+    Ok(api::Decision { repositories, ..to_decision(row, cx.now()) })
 }
 
 async fn edit_decision(

@@ -8,7 +8,6 @@ use crate::findings::search::anchore::to_search_coverage;
 use crate::findings::search::kedge::vulnerable_image;
 use crate::handler::{Handlers, time};
 use crate::identity::Identity;
-use kedge_actors::estate::OutdatedImages;
 use kedge_api::kedge::exceptions as api;
 use kedge_api::kedge::exceptions::{
     DeleteException, ListExceptions, Operations, PreviewException, PutException,
@@ -49,19 +48,15 @@ async fn put_exception(
     let subject = parse_subject(subject)?;
     let expires_at = expires_at.map(|text| time("expires_at", &text)).transpose()?;
     check_package(&subject.package)?;
-    let OutdatedImages { first: images, rest } =
-        cx.system().estate().affected_by(&caller.account, &subject).await?;
     let change = Change::Put {
         account: caller.account.clone(),
         subject,
         reason,
         owner: owner.unwrap_or_else(|| caller.user.clone()),
         expires_at,
-        images,
+        images: Vec::new(),
     };
-    let answer = cx.change(caller.caller(), change).await?;
-    queue_remaining_evaluations(cx, caller, &rest).await;
-    match answer {
+    match cx.change(caller.caller(), change).await? {
         Answer::Exception(exception) => Ok(to_api(cx, *exception)),
         Answer::Done => Err(AppError::unexpected("an exception")),
     }
@@ -100,28 +95,11 @@ async fn delete_exception(
 ) -> Result<(), AppError> {
     let found = cx.handle().read(|view| state::get(view, &caller.account, &id))?;
     let missing = || Rejection::new(RejectionCode::ExceptionNotFound, "exception not found");
-    let subject = found.ok_or_else(missing)?.subject;
-    let OutdatedImages { first: images, rest } =
-        cx.system().estate().affected_by(&caller.account, &subject).await?;
-    let change = Change::Delete { account: caller.account.clone(), id, images };
-    cx.change(caller.caller(), change).await?;
-    queue_remaining_evaluations(cx, caller, &rest).await;
-    Ok(())
-}
+    found.ok_or_else(missing)?;
 
-/// Queues evaluations for the images that did not fit into a change's command.
-///
-/// The change is already committed, so a failure is only logged. The verdicts are then renewed on
-/// the next request for them.
-pub(super) async fn queue_remaining_evaluations(
-    cx: &Context,
-    caller: &Identity,
-    images: &[Digest],
-) {
-    let account = &caller.account;
-    if let Err(error) = cx.system().estate().queue_evaluations(account, images).await {
-        tracing::warn!(%account, %error, "failed to queue policy evaluations");
-    }
+    let change = Change::Delete { account: caller.account.clone(), id, images: Vec::new() };
+    cx.change(caller.caller(), change).await?;
+    Ok(())
 }
 
 fn to_api(cx: &Context, row: Exception) -> api::Exception {

@@ -4,9 +4,10 @@ use crate::Context;
 use crate::assets::images;
 use crate::assets::sources::find_source;
 use crate::error::AppError;
-use crate::findings::checks::{full_tag, resolve_policy_id};
+use crate::findings::checks::{parse_tag, resolve_policy_id, tags_to_check};
 use crate::handler::Handlers;
 use crate::identity::Identity;
+use kedge_actors::checks::names::{self, Name};
 use kedge_actors::checks::prediction::{NewBase, Predictor};
 use kedge_api::kedge::fix_plan::{
     FixPlan, FixPlanQuery, FixStepKind, GetImageFixPlan, GetSourceFixPlan, Operations,
@@ -49,15 +50,20 @@ pub(super) async fn get_image_fix_plan(
     GetImageFixPlan { image_digest, query }: GetImageFixPlan,
 ) -> Result<FixPlan, AppError> {
     let FixPlanQuery { tag, policy_id } = query;
-    let tag = tag.as_deref().map(full_tag).transpose()?;
+    let reference = tag.as_deref().map(parse_tag).transpose()?;
     let image = images::analyzed_image(cx, caller, &image_digest, Permission::GetImage).await?;
-    let tag = tag.or_else(|| image.tags.first().map(ImageTag::full_tag));
     let permission = Permission::GetImageEvaluation;
     let policy_id = policy_to_use(cx, caller, permission, &image.digest, policy_id).await?;
     let evaluator = cx.system().evaluator();
-    let mapped = tag.as_deref().unwrap_or_default();
-    let predictor = evaluator.predictor(&image, mapped, false, policy_id.as_deref()).await?;
-    let bases = bases(cx, Some(caller), &image).await?;
+    let tags = tags_to_check(cx, &image, reference.as_ref())?;
+    let tag = match &policy_id {
+        Some(id) => evaluator.worst_tag(&image, tags, id).await?,
+        None => tags.into_iter().next(),
+    };
+
+    let mapped = Name::of_full_tag(tag.as_deref().unwrap_or_default());
+    let predictor = evaluator.predictor(&image, mapped, policy_id.as_deref()).await?;
+    let bases = bases(cx, &image).await?;
     let name = tag.unwrap_or_else(|| image.digest.to_string());
     crate::blocking(move || compute(&name, "image", &predictor, &bases)).await
 }
@@ -69,8 +75,9 @@ pub(crate) async fn image_plan(
     tag: &str,
     policy_id: &str,
 ) -> Result<FixPlan, AppError> {
-    let predictor = cx.system().evaluator().predictor(image, tag, false, Some(policy_id)).await?;
-    let (bases, name) = (bases(cx, None, image).await?, tag.to_owned());
+    let evaluator = cx.system().evaluator();
+    let predictor = evaluator.predictor(image, Name::of_full_tag(tag), Some(policy_id)).await?;
+    let (bases, name) = (bases(cx, image).await?, tag.to_owned());
     crate::blocking(move || compute(&name, "image", &predictor, &bases)).await
 }
 
@@ -83,10 +90,8 @@ pub(super) async fn get_source_fix_plan(
     let source = find_source(cx, caller, &source_id).await?;
     let policy_id =
         policy_to_use(cx, caller, Permission::GetSourceEvaluation, &source.id, policy_id).await?;
-    let asset = source.as_image();
-    let tag = asset.tags[0].full_tag();
-    let predictor =
-        cx.system().evaluator().predictor(&asset, &tag, true, policy_id.as_deref()).await?;
+    let name = names::of_source(&source);
+    let predictor = cx.system().evaluator().predictor(&source, name, policy_id.as_deref()).await?;
     let noun = if source.name.is_repository() { "source" } else { "SBOM" };
     let name = source.name.to_string();
     crate::blocking(move || compute(&name, noun, &predictor, &Bases::default())).await
@@ -111,19 +116,9 @@ async fn policy_to_use(
     }
 }
 
-async fn is_visible(
-    cx: &Context,
-    caller: Option<&Identity>,
-    image: &Image,
-) -> Result<bool, AppError> {
-    match caller {
-        Some(caller) => cx.is_visible(caller, Permission::GetImage, &image.digest).await,
-        None => Ok(true),
-    }
-}
-
 /// Finds the base by its layers, because a declared base does not show which packages are its own.
-async fn bases(cx: &Context, caller: Option<&Identity>, image: &Image) -> Result<Bases, AppError> {
+/// The base may belong to another team, because everyone must get the same plan.
+async fn bases(cx: &Context, image: &Image) -> Result<Bases, AppError> {
     let (results, evaluator) = (cx.system().results(), cx.system().evaluator());
     let proven = results.ancestors(image).await?.into_iter().filter(|ancestor| ancestor.is_proven);
     let ancestor = proven.max_by_key(|ancestor| (ancestor.is_base, ancestor.layers.len()));
@@ -135,24 +130,12 @@ async fn bases(cx: &Context, caller: Option<&Identity>, image: &Image) -> Result
         return Ok(Bases { advice: Some(advice.into()), ..Bases::default() });
     };
     let (layer_count, content) = (ancestor.layers.len(), results.sbom(&base).await?);
-    if !is_visible(cx, caller, &base).await? {
-        let current = Some(Base { name: String::new(), digest: String::new(), content });
-        let advice = "The base image belongs to another team. Ask that team for a newer one.";
-        return Ok(Bases {
-            current,
-            layer_count,
-            candidates: Vec::new(),
-            advice: Some(advice.into()),
-        });
-    }
     // The longest tag is the most exact one, such as 11.0.12 beside 11.
     let named = base.tags.iter().max_by_key(|seen| seen.tag.len()).cloned();
     let mut candidates = Vec::new();
     for (name, newer) in newer_images(cx, &base, named.clone()).await? {
-        if is_visible(cx, caller, &newer).await? {
-            let content = evaluator.new_base(&newer).await?;
-            candidates.push(Base { name, digest: newer.digest.to_string(), content });
-        }
+        let content = evaluator.new_base(&newer).await?;
+        candidates.push(Base { name, digest: newer.digest.to_string(), content });
     }
     let name = named.as_ref().map_or_else(|| base.digest.to_string(), ImageTag::full_tag);
     let repository = name.parse::<Reference>().ok().filter(|_| named.is_some());

@@ -9,6 +9,7 @@ use crate::assets::list::to_verdict;
 use crate::error::AppError;
 use crate::handler::Handlers;
 use crate::identity::Identity;
+use kedge_actors::checks::evaluator::outcome;
 use kedge_actors::estate::finding_list::{
     AssetCoverage, AssetFilter, AssetKind, BaseRow, FindingList, FindingQuery, FindingRow,
     Grouping, NewerBase, Origin, Record, State, Tally,
@@ -56,8 +57,8 @@ pub(crate) async fn page(
             let asset = &mut converted.asset;
             if !asset.current && asset.kind != api::AssetKind::Image {
                 let last = source::verdicts(view, &reader.account, &asset.id, 1)?.pop();
-                let last = last.filter(|it| it.outcome.is_mapped);
-                asset.last_verdict = last.map(|it| to_verdict(it.outcome.action, row.has_gaps));
+                let last = last.map(|it| outcome(it.outcome.action, !it.outcome.gaps.is_empty()));
+                asset.last_verdict = last.map(to_verdict);
             }
             Ok(converted)
         };
@@ -187,6 +188,7 @@ fn to_row(row: &FindingRow, filter: &AssetFilter, has_kev_data: bool) -> api::Fi
             version: record.version.clone(),
             kind: record.kind.as_str().to_owned(),
             fixed_in: row.fixed_in.clone(),
+            upgrade_to: row.upgrade_to.clone(),
             path: row.path.clone(),
         },
         asset: api::RowAsset {
@@ -196,7 +198,7 @@ fn to_row(row: &FindingRow, filter: &AssetFilter, has_kev_data: bool) -> api::Fi
             team: row.team.clone(),
             current: asset.is_latest || containers.is_some(),
             containers: containers.unwrap_or(0),
-            verdict: asset.verdict.map(|action| to_verdict(action, row.has_gaps)),
+            verdict: asset.verdict().map(|verdict| to_verdict(verdict.outcome(row.has_gaps))),
             last_verdict: None,
         },
         state: to_state(row.state),

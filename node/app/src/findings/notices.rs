@@ -18,6 +18,9 @@ const LINE_BYTES_MAX: usize = 160;
 const ID_BYTES_MAX: usize = 64;
 const WARNING_BYTES_MAX: usize = 300;
 
+/// The first cluster version whose notes have a version to upgrade to.
+const UPGRADE_NOTE_LEVEL: u32 = 18;
+
 /// Event type of the message about a saved view that cannot be evaluated.
 const BROKEN_VIEW_EVENT: &str = "user.view.failed";
 
@@ -65,8 +68,8 @@ pub(super) async fn topic(
         let id = cut(row.asset.name(), LINE_BYTES_MAX);
         // An older node would send the encoded note as text.
         let note = match level < INTEGRATIONS_LEVEL {
-            true => cut(&describe(row).text(), LINE_BYTES_MAX),
-            false => describe(row).encode(2 * LINE_BYTES_MAX - id.len()),
+            true => cut(&describe(row, level).text(), LINE_BYTES_MAX),
+            false => describe(row, level).encode(2 * LINE_BYTES_MAX - id.len()),
         };
         Resource { account: account.clone(), id, note }
     };
@@ -112,7 +115,7 @@ pub(super) fn broken_view(account: &AccountName, view: String, error: &AppError)
 }
 
 /// Describes an asset's most urgent finding.
-fn describe(row: &FindingRow) -> AssetNote {
+fn describe(row: &FindingRow, level: u32) -> AssetNote {
     let record = &row.record;
     AssetNote {
         is_running: row.running_asset_count > 0,
@@ -124,6 +127,9 @@ fn describe(row: &FindingRow) -> AssetNote {
             version: record.version.clone(),
             fixed_in: row.fixed_in.clone(),
         },
+        // An older node cannot decode a note with this version.
+        upgrade_to: Some(row.upgrade_to.clone())
+            .filter(|version| *version != row.fixed_in && level >= UPGRADE_NOTE_LEVEL),
         finding_count: row.tally.total(),
         package_count: row.package_count,
     }

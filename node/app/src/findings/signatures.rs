@@ -39,8 +39,7 @@ pub(crate) fn lacks_signature(verdict: &Evaluation) -> bool {
         && verdict.findings.iter().any(|it| it.gate == "signatures" && it.action == Action::Stop)
 }
 
-/// Returns a remark if the last lookup failed. As a gap, it would make admission depend on the
-/// registry, and block imported images whose registry the node cannot reach.
+/// Returns a remark if the last lookup failed. There is a gap only if none has ever succeeded.
 pub(super) fn failed_lookup(cx: &Context, image: &Image) -> Result<Option<Problem>, AppError> {
     if !cx.handle().read(|view| signature::has_signers(view, &image.account))? {
         return Ok(None);

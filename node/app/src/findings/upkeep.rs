@@ -1,5 +1,5 @@
-//! The leader's background task for triage. It ends decisions, queues re-evaluations after them,
-//! announces new findings to teams and saved views, and records first-seen times.
+//! The leader's background task for triage. It ends decisions, announces new findings to teams and
+//! saved views, and records first-seen times.
 
 use super::list::Reader;
 use super::notices::{self, Text};
@@ -78,7 +78,8 @@ fn node(cx: &Context) -> Caller {
 }
 
 async fn settle_decisions(cx: &Context, account: &AccountName) -> Result<(), AppError> {
-    let (estate, now, owner) = (cx.system().estate(), cx.system().guarded_now()?, account.clone());
+    let now = cx.system().guarded_now()?;
+    let owner = account.clone();
     let read =
         move |it: &kedge_cluster::Handle| it.read(|view| kedge_state::decision::list(view, &owner));
     for mut row in cx.read_blocking(read).await? {
@@ -90,10 +91,7 @@ async fn settle_decisions(cx: &Context, account: &AccountName) -> Result<(), App
             }
         }
         if !row.is_settled {
-            let assets = Reader::of_account(cx, &account).await?.assets;
-            estate
-                .queue_evaluations(&account, &estate.covered_images(&row, &assets).await?)
-                .await?;
+            // Only settled decisions are deleted after their retention.
             cx.change(node(cx), decision::Change::Settle { account, id, revision: row.revision })
                 .await?;
         }

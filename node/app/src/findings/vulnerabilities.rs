@@ -14,12 +14,17 @@ use crate::assets::images;
 use crate::assets::images::ancestors;
 use crate::error::AppError;
 use crate::identity::Identity;
-use kedge_actors::feeds::age::{self, FeedAge};
+use kedge_actors::checks::names::Name;
+use kedge_actors::estate::finding_list::State;
+use kedge_actors::feeds::age::FeedAge;
 use kedge_actors::images::results::gap_count;
+use kedge_api::anchore::vulnerabilities::HiddenCounts;
 use kedge_artifact::advisory::{FixState, Severity, SeverityScheme};
 use kedge_artifact::finding::{Finding, Matches};
 use kedge_artifact::not_checked::{NotChecked, not_checked};
+use kedge_artifact::reference::Reference;
 use kedge_artifact::time::Timestamp;
+use kedge_model::asset::StoredAsset;
 use kedge_model::image::Image;
 use kedge_model::permission::Permission;
 use std::collections::HashSet;
@@ -45,12 +50,6 @@ impl Class {
         }
     }
 
-    /// Counts the findings of this class that a decision or an exception accepts.
-    pub(crate) fn accepted_count(self, matches: &Matches) -> usize {
-        let accepted = matches.suppressed.iter().filter(|it| it.rule == "accepted_risk");
-        accepted.filter(|it| self.contains(&it.finding)).count()
-    }
-
     fn contains(self, finding: &Finding) -> bool {
         match self {
             Self::Os => finding.package_kind.is_os(),
@@ -69,6 +68,29 @@ pub(crate) struct Selection {
     pub base: Option<String>,
 }
 
+impl Selection {
+    /// Counts the omitted findings of the class: those that are accepted, and the others.
+    pub(crate) fn hidden(&self, matches: &Matches) -> (Option<usize>, Option<HiddenCounts>) {
+        let count = |state: State| {
+            let closed = matches.suppressed.iter().filter(|it| State::of_rule(&it.rule) == state);
+            closed.filter(|it| self.class.contains(&it.finding)).count()
+        };
+        let filtered = matches.findings.iter().filter(|finding| self.filters_out(finding));
+        let others = HiddenCounts {
+            not_affected: count(State::NotAffected),
+            suppressed: count(State::Suppressed),
+            wont_fix: filtered.filter(|finding| self.class.contains(finding)).count(),
+        };
+
+        let accepted = Some(count(State::Accepted)).filter(|count| *count > 0);
+        (accepted, Some(others).filter(|counts| *counts != HiddenCounts::default()))
+    }
+
+    fn filters_out(&self, finding: &Finding) -> bool {
+        self.vendor_only && finding.fix.state == FixState::WontFix
+    }
+}
+
 /// The selected findings of an image.
 pub(crate) struct Report {
     pub image: Image,
@@ -81,10 +103,7 @@ pub(crate) struct Report {
     /// The reason why the comparison with the base image failed.
     pub base_problem: Option<String>,
     pub not_checked: Vec<NotChecked>,
-    /// The oldest feed that the image needs.
-    pub oldest_feed: Option<FeedAge>,
-    /// The number of findings in the selected class that an exception suppresses.
-    pub accepted_count: usize,
+    pub stale_feed: Option<FeedAge>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -159,17 +178,17 @@ fn finding_key(finding: &Finding) -> FindingKey<'_> {
 }
 
 pub(crate) fn select_findings(
-    image: &Image,
+    asset: &dyn StoredAsset,
     matches: &Matches,
     base: &Matches,
     selection: &Selection,
 ) -> Vec<SelectedFinding> {
     let inherited: HashSet<FindingKey<'_>> = base.findings.iter().map(finding_key).collect();
-    let analyzed = image.analyzed_at.unwrap_or(image.created_at);
+    let analyzed = asset.analyzed_at().unwrap_or(asset.added_at());
     let findings = matches.findings.iter().enumerate();
     findings
         .filter(|(_, finding)| selection.class.contains(finding))
-        .filter(|(_, finding)| !(selection.vendor_only && finding.fix.state == FixState::WontFix))
+        .filter(|(_, finding)| !selection.filters_out(finding))
         .map(|(index, finding)| SelectedFinding {
             index,
             inherited: inherited.contains(&finding_key(finding)),
@@ -183,9 +202,10 @@ pub(crate) async fn vulnerabilities(
     cx: &Context,
     caller: &Identity,
     digest: &str,
+    name: Option<&Name>,
     selection: &Selection,
 ) -> Result<Report, AppError> {
-    let (Inventory { image, sbom }, matches) = findings(cx, caller, digest).await?;
+    let (Inventory { image, sbom }, matches) = findings_under(cx, caller, digest, name).await?;
     let base_digest =
         ancestors::resolve_base_digest(cx, caller, &image, selection.base.as_deref()).await?;
     let (base, base_problem) = match &base_digest {
@@ -200,25 +220,12 @@ pub(crate) async fn vulnerabilities(
             Err(error) => return Err(error),
         },
     };
-    let (selection, now) = (selection.clone(), cx.now());
-    let data = cx.system().matcher().dataset().await?;
+    let selection = selection.clone();
+    let stale_feed = cx.system().evaluator().stale_feed(&image).await?;
     crate::blocking(move || {
         let chosen = select_findings(&image, &matches, &base, &selection);
         let not_checked = not_checked(&matches.gaps(&sbom));
-        let scopes: Vec<String> = matches.coverage.iter().map(|it| it.scope.clone()).collect();
-        let data = data.filter(|_| !scopes.is_empty());
-        let oldest_feed = data.and_then(|data| age::oldest(&data, &scopes, now));
-        let accepted_count = selection.class.accepted_count(&matches);
-        Report {
-            image,
-            matches,
-            chosen,
-            base_digest,
-            base_problem,
-            not_checked,
-            oldest_feed,
-            accepted_count,
-        }
+        Report { image, matches, chosen, base_digest, base_problem, not_checked, stale_feed }
     })
     .await
 }
@@ -230,7 +237,7 @@ async fn base_matches(
 ) -> Result<Arc<Matches>, AppError> {
     let image = images::analyzed_image(cx, caller, base, Permission::GetImage).await?;
     let sbom = cx.system().results().sbom(&image).await?;
-    Ok(cx.system().matcher().of_image(&image, sbom).await?)
+    Ok(cx.system().matcher().findings(&image, None, sbom).await?)
 }
 
 /// Returns the inventory of an analyzed image and the matcher's unfiltered result.
@@ -239,9 +246,26 @@ pub(crate) async fn findings(
     caller: &Identity,
     digest: &str,
 ) -> Result<(Inventory, Arc<Matches>), AppError> {
+    findings_under(cx, caller, digest, None).await
+}
+
+/// Parses the repository whose waivers a request selects.
+pub(crate) fn parse_repository(text: Option<&str>) -> Result<Option<Name>, AppError> {
+    let reference = text.map(str::parse::<Reference>).transpose();
+    let reference = reference.map_err(|error| AppError::invalid(format!("repository: {error}")))?;
+    Ok(reference.map(|it| Name::new(&it.registry, &it.repository, "")))
+}
+
+/// Like [`findings`], with the waivers for one of the image's names.
+pub(crate) async fn findings_under(
+    cx: &Context,
+    caller: &Identity,
+    digest: &str,
+    name: Option<&Name>,
+) -> Result<(Inventory, Arc<Matches>), AppError> {
     let inventory = content::inventory(cx, caller, digest).await?;
     let sbom = Arc::clone(&inventory.sbom);
-    let matches = cx.system().matcher().of_image(&inventory.image, sbom).await?;
+    let matches = cx.system().matcher().findings(&inventory.image, name, sbom).await?;
     Ok((inventory, matches))
 }
 

@@ -10,15 +10,21 @@ mod results;
 mod vulnerability_report;
 
 use crate::Context;
+use crate::assets::sboms::name_before_upgrade;
 use crate::error::AppError;
+use crate::findings::checks::image_names;
 use crate::identity::Identity;
+use kedge_actors::checks::names::{self, Name};
 use kedge_artifact::digest::Digest;
 use kedge_artifact::reference::Reference;
+use kedge_model::application::NAMED_IMAGE_LEVEL;
 use kedge_model::application::{Answer, Application, Artifact, Association, Change, Version};
-use kedge_model::image::Image;
+use kedge_model::asset::StoredAsset;
+use kedge_model::limits::IMAGE_TAGS_MAX;
 use kedge_model::permission::Permission;
 use kedge_model::rejection::{Rejection, RejectionCode};
 use kedge_state::application::{self as state, ArtifactTarget};
+use kedge_state::image;
 use kedge_state::row::StateError;
 
 /// An artifact of a version, and the image or source that it currently resolves to.
@@ -26,30 +32,39 @@ use kedge_state::row::StateError;
 struct Member {
     association: Association,
     target: ArtifactTarget,
+    /// For an image, the names that it is released under. The first is displayed.
+    tags: Vec<String>,
+    /// Displayed instead, if it is set.
+    earlier_name: Option<String>,
 }
 
 impl Member {
-    /// Returns the member as an image, the form that matching and evaluation take.
-    fn as_image(&self) -> Option<Image> {
+    /// Returns `None` if the member is missing or not analyzed.
+    fn asset(&self) -> Option<Box<dyn StoredAsset>> {
         match &self.target {
-            ArtifactTarget::Image(image) => Some((**image).clone()),
-            ArtifactTarget::Source(source) => Some(source.as_image()),
-            ArtifactTarget::Missing => None,
+            ArtifactTarget::Image(image) if image.result.is_some() => Some(image.clone()),
+            ArtifactTarget::Source(source) => Some(source.clone()),
+            ArtifactTarget::Image(_) | ArtifactTarget::Missing => None,
         }
     }
 
+    /// Returns the name that selects the member's waivers, if it is in one repository.
+    fn name(&self) -> Option<Name> {
+        let mut names = self.tags.iter().map(|tag| Name::of_full_tag(tag));
+        let first = names.next()?;
+        names.all(|name| name.full_repository() == first.full_repository()).then_some(first)
+    }
+
     fn display_name(&self) -> String {
+        if let Some(tag) = self.earlier_name.as_ref().or(self.tags.first()) {
+            return tag.clone();
+        }
         match (&self.association.artifact, &self.target) {
-            (Artifact::Tag { registry, repository, tag }, _) => {
-                format!("{registry}/{repository}:{tag}")
-            }
             (_, ArtifactTarget::Source(source)) => source.name.to_string(),
-            (Artifact::Image(digest), ArtifactTarget::Image(image)) => match image.tags.first() {
-                Some(tag) => tag.full_tag(),
-                None => digest.to_string(),
-            },
-            (Artifact::Image(digest), ArtifactTarget::Missing) => digest.to_string(),
-            (Artifact::Source(id), _) => id.clone(),
+            (Artifact::Image(digest) | Artifact::NamedImage { digest, .. }, _) => {
+                digest.to_string()
+            }
+            (Artifact::Source(name) | Artifact::Tag { tag: name, .. }, _) => name.clone(),
         }
     }
 
@@ -74,7 +89,7 @@ struct Composition {
 /// An unvalidated reference to an artifact, from a request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum ArtifactName {
-    /// An image digest.
+    /// An image digest, optionally after `registry/repository[:tag]@`.
     Image(String),
     /// `registry/repository:tag`. The member follows the tag when it moves to another image.
     Tag(String),
@@ -164,9 +179,11 @@ fn find_artifact(
 ) -> Result<Artifact, AppError> {
     let invalid = |subject: &str, text: String| AppError::invalid(format!("{subject}: {text}"));
     let artifact = match name {
-        ArtifactName::Image(digest) => {
+        ArtifactName::Image(text) => {
+            let (tag, digest) = text.rsplit_once('@').unwrap_or(("", text));
             let digest = digest.parse::<Digest>();
-            Artifact::Image(digest.map_err(|error| invalid("image_digest", error.to_string()))?)
+            let digest = digest.map_err(|error| invalid("image_digest", error.to_string()))?;
+            image_artifact(cx, version, digest, tag)?
         }
         ArtifactName::Tag(text) => {
             let reference = text.parse::<Reference>();
@@ -190,6 +207,34 @@ fn find_artifact(
     }
 }
 
+/// `name` is empty, a tag that has pointed to the image, or the repository of such a tag.
+fn image_artifact(
+    cx: &Context,
+    version: &Version,
+    digest: Digest,
+    name: &str,
+) -> Result<Artifact, AppError> {
+    if name.is_empty() {
+        return Ok(Artifact::Image(digest));
+    }
+
+    let reference = format!("{name}@{digest}").parse::<Reference>();
+    let reference = reference.map_err(|error| AppError::invalid(format!("images: {error}")))?;
+    let stored = cx.handle().read(|view| image::get(view, &version.account, &digest))?;
+    let known = stored.map(|image| image_names(cx, &image)).transpose()?.unwrap_or_default();
+
+    let names = known.as_names().for_reference(&reference, &digest);
+    if !names.iter().all(|name| known.current.contains(name) || known.former.contains(name)) {
+        return Err(not_found(&format!("image {digest} with the name {name}")));
+    }
+
+    let level = cx.handle().read(kedge_state::version::level)?;
+    if level < NAMED_IMAGE_LEVEL || names.len() > IMAGE_TAGS_MAX {
+        return Ok(Artifact::Image(digest));
+    }
+    Ok(Artifact::NamedImage { digest, names })
+}
+
 fn load_composition(
     cx: &Context,
     caller: &Identity,
@@ -209,10 +254,19 @@ fn resolve_members(
         let all = state::artifacts(view, &version)?.into_iter();
         let member = |association: Association| {
             let target = state::resolve_artifact(view, &version.account, &association.artifact)?;
-            Ok::<_, StateError>(Member { association, target })
+            let tags = names::of_member(view, &association, &target)?;
+            Ok::<_, StateError>(Member { association, target, tags, earlier_name: None })
         };
         all.map(member).collect::<Result<Vec<_>, _>>()
     })?;
+
+    for Member { association, target, earlier_name, .. } in &mut members {
+        if let (Artifact::Image(_), ArtifactTarget::Image(image)) = (&association.artifact, target)
+        {
+            *earlier_name = name_before_upgrade(cx, image)?;
+        }
+    }
+
     members.sort_by_cached_key(|member| (member.display_name(), member.association.id.clone()));
     Ok(Composition { application, version, members })
 }

@@ -16,11 +16,13 @@ mod denylist;
 mod evaluate;
 mod images;
 mod memory;
+mod policy;
 mod review;
 mod rules;
 mod skipped;
 mod summary;
 mod workload;
+mod written_tag;
 
 pub(super) use decisions::start;
 

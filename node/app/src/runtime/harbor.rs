@@ -30,6 +30,7 @@ use crate::findings::checks::{CheckInput, MemoryBudget};
 use crate::findings::vulnerabilities;
 use crate::identity::Identity;
 use crate::limits::{SCAN_LIFE_MS, SCAN_POLL_INTERVAL_S, SCAN_REPORT_WAIT};
+use kedge_actors::checks::names::Name;
 use kedge_actors::registries::lookup::ResolvedImage;
 use kedge_artifact::advisory::SeverityRank;
 use kedge_artifact::digest::Digest;
@@ -256,7 +257,9 @@ async fn build_image_report(
     memory: &MemoryBudget,
 ) -> Result<ImageReport, AppError> {
     let digest = image.digest.to_string();
-    let (inventory, matches) = vulnerabilities::findings(cx, caller, &digest).await?;
+    let name = Name::of_full_tag(&id.full_tag());
+    let (inventory, matches) =
+        vulnerabilities::findings_under(cx, caller, &digest, Some(&name)).await?;
     let harbor = &cx.options().harbor;
     let mut rating = match harbor.severities {
         Severities::Advisories => rating::by_advisories(&matches.findings),

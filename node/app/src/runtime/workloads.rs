@@ -11,9 +11,12 @@ use crate::findings::teams;
 use crate::handler::Handlers;
 use crate::identity::Identity;
 use crate::limits::INVENTORY_CURRENT_MS;
+use kedge_actors::estate::StoredVerdict;
+use kedge_actors::estate::finding_list::{Asset, AssetSnapshot, FingerprintRules};
 use kedge_actors::estate::finding_list::{
     AssetFilter, AssetReader, AssetRisk, AssetState, FindingFilter, Progress, Tally,
 };
+use kedge_actors::reconcile::freshness::AccountInputs;
 use kedge_api::kedge::assets::{AssetOrder, AssetVerdict, VerdictTotals};
 use kedge_api::kedge::finding_list::{FINDING_PAGE_DEFAULT, FINDING_PAGE_MAX};
 use kedge_api::kedge::teams::NO_TEAM;
@@ -130,12 +133,59 @@ async fn list_workloads(
         include_older: true,
         ..AssetFilter::default()
     };
-    let estate = cx.system().estate();
-    Ok(estate.read_assets(&caller.account, filter, move |reader| listing.answer(reader)).await?)
+
+    let evaluator = cx.system().evaluator();
+    let current = evaluator.account_inputs(&caller.account).await?;
+    let rules = current.as_ref().map(AccountInputs::fingerprint_rules);
+    let answer = move |reader: &AssetReader<'_>| listing.answer(reader, rules.as_ref());
+    let (mut page, checks) =
+        cx.system().estate().read_assets(&caller.account, filter, answer).await?;
+
+    if let Some(current) = current {
+        let images = page.rows.iter_mut().flat_map(|row| &mut row.images);
+        for (image, (snapshot, names)) in images.filter(|it| it.id.is_some()).zip(&checks) {
+            image.verdict_outdated = evaluator.is_outdated(&current, snapshot, names).await;
+        }
+    }
+
+    let order = |it: &WorkloadImage| (Reverse(assets::urgency(it.verdict)), it.name.clone());
+    page.rows.iter_mut().for_each(|row| row.images.sort_by_key(order));
+    Ok(page)
+}
+
+/// Returns the names under which a workload runs one of its images.
+fn running_names(workload: &Workload, asset: &Asset) -> Vec<String> {
+    let references = workload.images.get(&asset.digest).into_iter().flatten();
+    let names = references.flat_map(|it| asset.names().for_container(it, &asset.digest));
+    asset.evaluated(names.collect())
+}
+
+/// Until a new running name has a verdict, the image's own verdict stands in for it.
+fn running_verdict<'a>(workload: &Workload, asset: &'a Asset) -> Option<&'a StoredVerdict> {
+    asset.worst_verdict(&running_names(workload, asset)).or(asset.verdict())
+}
+
+/// For each of the account's images in the rows: its snapshot and its running names.
+type VerdictChecks = Vec<(AssetSnapshot, Vec<String>)>;
+
+fn verdict_checks(
+    reader: &AssetReader<'_>,
+    states: &[AssetState<'_>],
+    entries: &[Entry<'_>],
+    rules: &FingerprintRules,
+) -> VerdictChecks {
+    let images = || entries.iter().flat_map(|it| it.images.iter().map(move |at| (it, states[*at])));
+    let on_page: Vec<AssetState<'_>> = images().map(|(_, state)| state).collect();
+    let names = images().map(|(entry, state)| running_names(entry.workload, state.asset));
+    reader.snapshots(&on_page, rules).into_iter().zip(names).collect()
 }
 
 impl Listing {
-    fn answer(&self, reader: &AssetReader<'_>) -> WorkloadPage {
+    fn answer(
+        &self,
+        reader: &AssetReader<'_>,
+        rules: Option<&FingerprintRules>,
+    ) -> (WorkloadPage, VerdictChecks) {
         let states = reader.assets();
         let mut entries = self.entries(&states);
         let visible: BTreeSet<&str> = entries.iter().map(|it| &*it.workload.cluster).collect();
@@ -156,11 +206,16 @@ impl Listing {
         entries.iter().for_each(|it| page.verdicts.add(it.verdict));
         entries.retain(|it| self.verdict.is_none_or(|verdict| verdict == it.verdict));
         (page.clusters, page.row_count) = (clusters, entries.len() as u64);
+
+        let mut checks = VerdictChecks::new();
         if self.window.limit > 0 {
             let (entries, next_offset) = self.sorted(reader, &states, entries);
             (page.rows, page.next_offset) = (rows(reader, &states, &entries), next_offset);
+            if let Some(rules) = rules {
+                checks = verdict_checks(reader, &states, &entries, rules);
+            }
         }
-        page
+        (page, checks)
     }
 
     fn entries(&self, states: &[AssetState<'_>]) -> Vec<Entry<'_>> {
@@ -170,16 +225,18 @@ impl Listing {
         for workload in &self.fleet.workloads {
             let mut unknown: Vec<&String> = workload.unknown_images.iter().collect();
             let mut images = Vec::new();
-            for (digest, reference) in &workload.images {
+            for (digest, references) in &workload.images {
                 match positions.get(digest) {
                     Some(index) => images.push(*index),
-                    None => unknown.push(reference),
+                    None => unknown.extend(references),
                 }
             }
             if self.is_limited {
                 unknown.clear();
             }
-            let verdicts = images.iter().map(|index| assets::verdict(&states[*index]));
+            let verdicts = images.iter().map(|index| &states[*index]).map(|state| {
+                assets::to_verdict(state.outcome(running_verdict(workload, state.asset)))
+            });
             let verdicts = verdicts.chain(unknown.first().map(|_| AssetVerdict::Incomplete));
             if let Some(verdict) = verdicts.max_by_key(|it| assets::urgency(*it)) {
                 entries.push(Entry { workload, images, unknown, verdict });
@@ -311,20 +368,26 @@ fn rows(
             if state.progress == Progress::Checked {
                 risk.get_or_insert_default().absorb(&own);
             }
+
+            let verdict = running_verdict(entry.workload, state.asset);
             images.push(WorkloadImage {
                 name: state.asset.name().to_owned(),
                 id: Some(state.asset.id()),
-                verdict: assets::verdict(state),
-                gaps: assets::gaps(reader, state),
+                verdict: assets::to_verdict(state.outcome(verdict)),
+                verdict_name: verdict.map(|verdict| verdict.name.clone()),
+                verdict_outdated: false,
+                gaps: assets::gaps(reader, state, verdict),
             });
         }
         images.extend(entry.unknown.iter().map(|reference| WorkloadImage {
             name: (*reference).clone(),
             id: None,
             verdict: AssetVerdict::Incomplete,
+            verdict_name: None,
+            verdict_outdated: false,
             gaps: vec!["image not added".to_owned()],
         }));
-        images.sort_by_key(|it| (Reverse(assets::urgency(it.verdict)), it.name.clone()));
+
         let (workload, risk) = (entry.workload, risk.as_ref());
         rows.push(WorkloadRow {
             cluster: workload.cluster.clone(),

@@ -65,7 +65,7 @@ async fn a_statement_about_an_index_covers_its_images() {
     for (parent_digest, count) in [(index, 0), (Digest::of(b"other"), 1), (stored.digest, 1)] {
         let image = Image { parent_digest, ..stored.clone() };
         let sbom = system.results().sbom(&image).await.unwrap();
-        let matches = system.matcher().of_image(&image, sbom).await.unwrap();
+        let matches = system.matcher().findings(&image, None, sbom).await.unwrap();
         assert_eq!(matches.findings.len(), count, "{parent_digest}");
     }
 }

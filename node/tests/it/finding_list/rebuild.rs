@@ -51,5 +51,8 @@ async fn indexed_images_are_listed_and_the_others_are_pending() {
     assert!(system.tasks().run_now("count_findings"));
     let page = admin.until("/kedge/v1/findings", |page| page["coverage"]["checked"] == 1).await;
     assert_eq!(column(&page, "/vulnerability/id"), ["CVE-2030-0100"]);
-    assert_eq!(page["coverage"]["pending"], backlog, "{page}");
+
+    // Background work may already have tried to read some of the other images.
+    let [pending, failed] = ["pending", "failed"].map(|it| page["coverage"][it].as_u64().unwrap());
+    assert!(pending > 0 && pending + failed == backlog as u64, "{page}");
 }

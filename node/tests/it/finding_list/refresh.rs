@@ -45,6 +45,14 @@ impl Fixture {
         self.node.admin.until("/kedge/v1/jobs?limit=1000", is_idle).await;
     }
 
+    async fn wait_for_verdicts(&self) {
+        let is_current = |page: &Value| {
+            self.node.node().system().tasks().run_now("reconcile_verdicts");
+            page["rows"].as_array().unwrap().iter().all(|row| row["verdict_outdated"] == false)
+        };
+        self.node.admin.until("/kedge/v1/assets", is_current).await;
+    }
+
     async fn refresh(&self) {
         self.node.sync_feeds().await;
         self.finish_jobs().await;
@@ -97,7 +105,10 @@ async fn refreshed_verdicts_equal_a_full_evaluation_after_random_updates() {
         }
         fixture.write_scores(&scores);
         fixture.refresh().await;
-        for digest in &digests {
+        fixture.wait_for_verdicts().await;
+
+        // The others have lost their tags and do not run.
+        for digest in digests.iter().take(1).chain(&digests[3..]) {
             let (image, history) = fixture.stored(digest, "epss");
             let evaluator = fixture.node.node().system().evaluator();
             let memory = evaluator.memory_budget();
@@ -172,7 +183,7 @@ async fn alerts_follow_a_tag_between_analyzed_images() {
 }
 
 #[tokio::test]
-async fn a_policy_change_reaches_all_verdicts_without_jobs() {
+async fn changes_reach_current_verdicts_and_mark_older_ones_as_outdated() {
     let fixture = Fixture::start().await;
     let admin = &fixture.node.admin;
     fixture.write_advisory(0, "3.0", "LOW", 0);
@@ -181,23 +192,24 @@ async fn a_policy_change_reaches_all_verdicts_without_jobs() {
     let older = fixture.add_image("team/app", &python_image(&[("alpha", "1.0")])).await;
     let newer = fixture.add_image("team/app", &python_image(&[("alpha", "4.0")])).await;
     fixture.finish_jobs().await;
-    let jobs = get(admin, "/kedge/v1/jobs").await;
-    let apply = async |policy: &str, is_done: &dyn Fn(&Evaluation) -> bool| {
-        assert!(fixture.node.node().system().tasks().run_now("apply_policies"));
-        let latest = |digest: &String| fixture.stored(digest, policy).1.into_iter().next();
-        let both = || [&older, &newer].map(|it| latest(it).filter(is_done).map(|it| it.action));
-        admin.until("/kedge/v1/jobs", |_| both().iter().all(Option::is_some)).await;
-        both().map(Option::unwrap)
+    let row = async |digest: &str| {
+        let page = get(admin, &format!("/kedge/v1/assets?assets=all&asset={digest}")).await;
+        (text(&page["rows"][0]["verdict"]), page["rows"][0]["verdict_outdated"] == true)
     };
+    assert_eq!(row(&older).await, ("warn".to_owned(), false));
 
+    fixture.write_advisory(0, "5.0", "CRITICAL", 1);
+    fixture.node.sync_feeds().await;
+    fixture.wait_for_verdicts().await;
+    assert_eq!(row(&newer).await, ("stop".to_owned(), false));
+    assert_eq!(row(&older).await, ("warn".to_owned(), true));
+
+    get(admin, &format!("/v2/images/{older}/check?tag={older}")).await;
+    assert_eq!(row(&older).await, ("stop".to_owned(), false));
+
+    fixture.finish_jobs().await;
+    let jobs = get(admin, "/kedge/v1/jobs").await;
     fixture.activate_epss_policy().await;
-    assert_eq!(apply("epss", &|_| true).await, [Action::Stop, Action::Go]);
-
-    // A reactivated policy renews its verdicts, although their outcomes are unchanged.
-    let before = fixture.stored(&newer, "epss").1[0].at;
-    let path = format!("/v2/policies/{DEFAULT_POLICY_ID}");
-    put(admin, &format!("{path}?active=true"), &get(admin, &format!("{path}?detail=true")).await)
-        .await;
-    apply(DEFAULT_POLICY_ID, &|it| it.at > before).await;
+    admin.until("/kedge/v1/jobs", |_| !fixture.stored(&newer, "epss").1.is_empty()).await;
     assert_eq!(get(admin, "/kedge/v1/jobs").await, jobs);
 }

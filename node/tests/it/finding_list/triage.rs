@@ -384,7 +384,7 @@ async fn an_sbom_has_a_verdict_history_and_reports_a_change() {
     let id = upload(admin, &firmware).await;
     let path = format!("/kedge/v1/sources/{id}/verdicts");
     let history = async |count: usize| {
-        assert!(fixture.node.node().system().tasks().run_now("evaluate_sources"));
+        assert!(fixture.node.node().system().tasks().run_now("reconcile_verdicts"));
         let has_all = |page: &Value| page["verdicts"].as_array().unwrap().len() == count;
         admin.until(&path, has_all).await["verdicts"].clone()
     };

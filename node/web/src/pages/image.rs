@@ -54,25 +54,26 @@ async fn image(visit: &Visit) -> Result<AnchoreImage, PageError> {
     visit.client.call(GetImage { image_digest: digest(visit) }).await
 }
 
-/// Returns the requested tag, or else the image's newest tag.
+/// Returns the requested tag, or else the digest, which selects the tag with the worst verdict.
 fn evaluated_tag<'a>(visit: &'a Visit, image: &'a AnchoreImage) -> Option<&'a str> {
-    visit.query("tag").or(image.image_detail.first().map(|detail| detail.full_tag.as_str()))
+    visit.query("tag").or(image.name().map(|_| visit.param("digest")))
 }
 
-/// Returns the latest evaluation of an analyzed image under [`evaluated_tag`].
+/// Returns the latest evaluation of an analyzed image under [`evaluated_tag`], and its tag.
 async fn evaluation(
     visit: &Visit,
     image: &AnchoreImage,
     detail: bool,
-) -> Result<Option<PolicyEvaluationResult>, PageError> {
+) -> Result<Option<(PolicyEvaluationResult, String)>, PageError> {
     let Some(tag) = evaluated_tag(visit, image) else { return Ok(None) };
     if image.analysis_status != AnalysisStatus::Analyzed {
         return Ok(None);
     }
+
     let query = CheckQuery { detail: Some(detail), ..check_query(tag) };
     let operation = GetImagePolicyCheckByDigest { image_digest: digest(visit), query };
     let check = if_allowed(visit.client.call(operation).await)?;
-    Ok(check.and_then(|check| check.evaluations.into_iter().next()))
+    Ok(check.and_then(|it| Some((it.evaluations.into_iter().next()?, it.evaluated_tag))))
 }
 
 /// Returns the query for a tag's latest verdict, without details.
@@ -160,8 +161,10 @@ pub(crate) async fn vulnerabilities(visit: Visit) -> Content {
 pub(crate) async fn why(visit: Visit) -> Content {
     let (_, head) = head(&visit, "vulnerabilities").await?;
     let (image_digest, vulnerability) = (digest(&visit), visit.param("id").to_owned());
-    let explanation =
-        visit.client.call(ExplainVulnerability { image_digest, vulnerability }).await?;
+    let explanation = visit
+        .client
+        .call(ExplainVulnerability { image_digest, vulnerability, query: Default::default() })
+        .await?;
     Ok(context! { explanation => Serde(explanation), ..head })
 }
 
@@ -202,10 +205,9 @@ pub(crate) async fn packages(visit: Visit) -> Content {
 pub(crate) async fn policy(visit: Visit) -> Content {
     let (image, head) = head(&visit, "policy").await?;
     let evaluation = evaluation(&visit, &image, true).await?;
-    let evaluation = evaluation.ok_or_else(|| {
+    let (evaluation, evaluated_tag) = evaluation.ok_or_else(|| {
         PageError::new(StatusCode::NOT_FOUND, "This image has not been evaluated yet.")
     })?;
-    let evaluated_tag = evaluated_tag(&visit, &image);
     Ok(context! { evaluation => Serde(evaluation), evaluated_tag, ..head })
 }
 

@@ -79,6 +79,7 @@ macro_rules! entities {
             Retention = retention;
             Worker = worker;
             Signature = signature;
+            Verdict = verdict;
         }
     };
 }

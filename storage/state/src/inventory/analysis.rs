@@ -105,7 +105,8 @@ pub fn untagged(digest: &Digest) -> String {
 }
 
 /// Returns true if a tag has the form that [`untagged`] produces.
-fn is_untagged(tag: &str) -> bool {
+#[must_use]
+pub fn is_untagged(tag: &str) -> bool {
     let is_hex = |text: &str| text.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
     tag.len() == UNTAGGED_CHARS && tag.strip_prefix("sha256-").is_some_and(is_hex)
 }

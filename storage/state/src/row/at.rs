@@ -46,6 +46,11 @@ pub fn cluster_version() -> Key {
     Key::new(Keyspace::System).text("cluster_version")
 }
 
+#[must_use]
+pub fn stable_names() -> Key {
+    Key::new(Keyspace::System).text("stable_names")
+}
+
 /// The time against which pruning measures the age of rows.
 #[must_use]
 pub fn prune_time() -> Key {

@@ -25,6 +25,14 @@ use std::collections::BTreeSet;
 /// Builds a cluster with a row of every kind. Rows that can belong to an account belong to `acme`,
 /// and each document has distinct bytes. Add new kinds last, so that earlier rows keep their bytes.
 fn full() -> World {
+    let mut world = full_17();
+    world.raise_to(18);
+    crate::verdicts::fill(&mut world);
+    world
+}
+
+/// Like `full`, for cluster version 17.
+fn full_17() -> World {
     let mut world = full_16();
     world.raise_to(17);
     world.ok(user("ann", "acme"), crate::signatures::put_limited("vendor"));
@@ -263,6 +271,11 @@ fn rows_of_version_16_keep_their_bytes() {
     assert_golden(&full_16(), "rows-v16.txt");
 }
 
+#[test]
+fn rows_of_version_17_keep_their_bytes() {
+    assert_golden(&full_17(), "rows-v17.txt");
+}
+
 /// A difference here is a change to the on-disk format, which needs a new version with a migration.
 /// `UPDATE_GOLDEN=1` adds new rows to the file.
 #[test]
@@ -277,10 +290,10 @@ fn every_kind_keeps_its_bytes() {
         assert!(found.is_empty(), "{keyspace:?} is in use: who owns its rows?");
     }
     if std::env::var_os("UPDATE_GOLDEN").is_some() {
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/testdata/rows-v17.txt");
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/testdata/rows-v18.txt");
         std::fs::write(path, rows(&world, Keyspace::ALL)).unwrap();
     }
-    assert_golden(&world, "rows-v17.txt");
+    assert_golden(&world, "rows-v18.txt");
 }
 
 /// The second store receives the log as bytes, in batches.
@@ -300,7 +313,7 @@ fn applied_twice_on_two_stores_gives_equal_rows() {
 }
 
 /// Command fields that hold the digest of an image or its parts rather than of a stored blob.
-const NO_BLOBS: [&str; 12] = [
+const NO_BLOBS: [&str; 13] = [
     "digest",
     "parent_digest",
     "image_id",
@@ -313,6 +326,7 @@ const NO_BLOBS: [&str; 12] = [
     "subject",
     "signers",
     "trust_id",
+    "exact_key",
 ];
 
 /// Returns the digests in a command, with their field names.

@@ -41,4 +41,5 @@ mod tag_events;
 mod tags;
 mod team_roles;
 mod upgrade;
+mod verdicts;
 mod world;

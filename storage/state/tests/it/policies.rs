@@ -98,7 +98,7 @@ fn exactly_one_policy_is_active() {
     assert_eq!(world.code(ann(), delete("default")), RejectionCode::PolicyNotFound);
 }
 
-fn evaluation(world: &World, action: Action) -> Evaluation {
+pub(crate) fn evaluation(world: &World, action: Action) -> Evaluation {
     Evaluation {
         account: "acme".into(),
         digest: Digest::of(b"x"),
@@ -240,7 +240,7 @@ fn a_generation_is_activated_and_the_previous_one_kept() {
 }
 
 /// Returns a world with one analyzed image and no open job, and a verdict for the image.
-fn analyzed() -> (World, Evaluation) {
+pub(crate) fn analyzed() -> (World, Evaluation) {
     let mut world = World::new();
     (6..=refresh::LEVEL).for_each(|level| world.raise_to(level));
     world.ok(user("ann", "acme"), Command::AddImage(Box::new(add_image("acme", "x"))));

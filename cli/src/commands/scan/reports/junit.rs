@@ -3,6 +3,8 @@
 
 use super::{Entry, Report, advice, package, total};
 use crate::output::table::plain;
+use kedge_artifact::finding::display_id;
+use kedge_policy::evaluation::with_cve;
 use std::fmt::Write as _;
 
 pub(crate) fn report(scan: &Report<'_>) -> String {
@@ -35,7 +37,9 @@ pub(crate) fn report(scan: &Report<'_>) -> String {
 
 fn failed(finding: &Entry) -> String {
     let title = format!("{} {}", finding.vulnerability, finding.severity.title());
-    let mut text = finding.summary.clone();
+    let cve = Some(display_id(&finding.vulnerability, &finding.cves));
+    let cve = cve.filter(|id| **id != finding.vulnerability).map(String::as_str);
+    let mut text = with_cve(cve, &finding.summary);
     for line in [advice(finding).unwrap_or_default(), finding.path.clone()] {
         if !line.is_empty() {
             text.push('\n');

@@ -17,6 +17,7 @@ use kedge_artifact::digest::Digest;
 use kedge_artifact::finding::Finding;
 use kedge_artifact::not_checked::NotChecked;
 use kedge_artifact::package::Location;
+use kedge_plan::Advice;
 use occurrences::Occurrence;
 use std::path::Path;
 
@@ -67,13 +68,15 @@ pub(crate) struct Entry {
     /// The highest CVSS score from any source.
     pub(crate) score: Option<f64>,
     pub(crate) fixed_in: Vec<String>,
+    /// Set if the package's other findings need a later version.
+    pub(crate) upgrade_to: Option<String>,
     pub(crate) summary: String,
     pub(crate) details: String,
     pub(crate) links: Vec<String>,
 }
 
-impl From<&Finding> for Entry {
-    fn from(finding: &Finding) -> Self {
+impl Entry {
+    pub(crate) fn new(finding: &Finding, advice: &Advice<'_>) -> Self {
         let scores = finding.severities.iter().filter_map(|severity| severity.score);
         Self {
             vulnerability: finding.vulnerability.clone(),
@@ -86,6 +89,7 @@ impl From<&Finding> for Entry {
             severity: finding.severity,
             score: scores.max_by(f64::total_cmp),
             fixed_in: finding.fix.versions.clone(),
+            upgrade_to: advice.later_version(finding),
             summary: finding.summary.clone(),
             details: finding.details.clone(),
             links: finding.references.iter().map(|link| link.url.clone()).collect(),
@@ -102,6 +106,13 @@ fn package(finding: &Entry) -> String {
 fn advice(finding: &Entry) -> Option<String> {
     let versions = &finding.fixed_in;
     let first = versions.first()?;
+    if let Some(later) = &finding.upgrade_to {
+        let name = &finding.package_name;
+        return Some(format!(
+            "Update {name} to {later}; {first} fixes this finding, but not others"
+        ));
+    }
+
     let others = match versions.len() {
         1 => String::new(),
         _ => format!(" (or {})", versions[1..].join(", ")),

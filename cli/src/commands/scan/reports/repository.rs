@@ -15,6 +15,6 @@ pub(crate) fn prefix(directory: &Path) -> Option<String> {
     Some(relative.iter().map(|part| part.to_string_lossy().into_owned() + "/").collect())
 }
 
-fn root(directory: &Path) -> Option<&Path> {
+pub(crate) fn root(directory: &Path) -> Option<&Path> {
     directory.ancestors().find(|parent| parent.join(".git").exists())
 }

@@ -7,6 +7,7 @@ use crate::limits::SARIF_RESULTS_MAX;
 use kedge_api::kedge::fix_plan::{FixStep, FixStepKind};
 use kedge_artifact::advisory::SeverityRank;
 use kedge_artifact::digest::Digest;
+use kedge_artifact::finding::display_id;
 use serde_json::{Value, json};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -30,7 +31,7 @@ pub(crate) fn report(scan: &Report<'_>) -> Value {
         let finding = occurrence.finding;
         let index = *places.entry(&finding.vulnerability).or_insert_with(|| {
             // A plan names a finding by its CVE ID if it has exactly one.
-            let id = if let [only] = &finding.cves[..] { only } else { &finding.vulnerability };
+            let id = display_id(&finding.vulnerability, &finding.cves);
             rules.push(rule(finding, fixes.get(id.as_str()).map_or("", String::as_str)));
             rules.len() - 1
         });
@@ -167,7 +168,8 @@ const fn level(rank: SeverityRank) -> &'static str {
 fn result(scan: &Report<'_>, occurrence: &Occurrence<'_>, rule: usize, line_hash: &str) -> Value {
     let Occurrence { finding, path, line } = *occurrence;
     let target = scan.target;
-    let mut text = format!("{} in {}", finding.vulnerability, package(finding));
+    let id = display_id(&finding.vulnerability, &finding.cves);
+    let mut text = format!("{} in {}", id, package(finding));
     if let Some(advice) = advice(finding) {
         text.push_str(&format!(". {advice}"));
     }

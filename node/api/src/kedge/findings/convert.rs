@@ -11,6 +11,7 @@ use kedge_artifact::problem::{Problem, ProblemSeverity};
 pub fn finding(finding: &Finding) -> api::Finding {
     api::Finding {
         vulnerability: finding.vulnerability.clone(),
+        cve: finding.other_display_id(),
         aliases: finding.aliases.clone(),
         cves: finding.cves.clone(),
         severity: finding.severity.as_str().to_owned(),

@@ -8,6 +8,7 @@ use crate::assets::imports::anchore::part_digests;
 use crate::assets::imports::{self, NewImage};
 use crate::assets::{archives, images, subscriptions};
 use crate::error::AppError;
+use crate::findings::checks::image_names;
 use crate::findings::vulnerabilities;
 use crate::handler::{Handlers, Serialized, large};
 use crate::identity::Identity;
@@ -126,6 +127,7 @@ pub(crate) fn anchore_image(view: ImageView) -> AnchoreImage {
         kedge_analyzer_version: pulled.map(|result| result.catalogers.clone()),
         kedge_analysis_outdated: image.result.as_ref().map(is_outdated),
         kedge_not_checked: None,
+        kedge_name: view.other_name(),
         kedge_verdict: None,
         kedge_running: None,
         image_content: image_content(image),
@@ -336,7 +338,12 @@ async fn get_image(
     };
     let gaps = gaps.filter(|_| view.image.result.is_some());
     let kedge_not_checked = gaps.map(|gaps| not_checked(&gaps));
-    Ok(AnchoreImage { kedge_not_checked, ..anchore_image(view) })
+    // The view also has the tags that have moved to other images.
+    let names = image_names(cx, &view.image)?;
+    let first = view.tags.first().map(|tag| tag.full_tag());
+    let kedge_name =
+        names.as_names().display().map(str::to_owned).filter(|it| Some(it) != first.as_ref());
+    Ok(AnchoreImage { kedge_name, kedge_not_checked, ..anchore_image(view) })
 }
 
 async fn delete_image(

@@ -3,7 +3,8 @@
 
 use super::{check_size, searches};
 use crate::error::AppError;
-use crate::findings::checks::anchore::{evaluation, requires_feeds};
+use crate::findings::checks::anchore::evaluation;
+use crate::findings::checks::required_feeds::RequiredFeeds;
 use crate::findings::checks::{self, ImageEvaluations, full_tag};
 use crate::findings::vulnerabilities::anchore::{not_checked_placeholder, vulnerability};
 use crate::findings::vulnerabilities::{Class, SelectedFinding, Selection, select_findings};
@@ -26,6 +27,8 @@ use kedge_artifact::not_checked::{NotChecked, not_checked};
 use kedge_artifact::reference::Reference;
 use kedge_model::image::{AnalysisState, Image, ImageTag};
 use kedge_model::permission::Permission;
+use kedge_plan::Advice;
+use kedge_state::image;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use std::sync::Arc;
@@ -35,6 +38,8 @@ pub(crate) fn handlers() -> Handlers<Operations> {
 }
 
 struct ScanResult {
+    /// Identifies the SBOM in responses.
+    id: Digest,
     /// Represents the SBOM as an image of the account. It is not recorded in the state.
     image: Image,
     matches: Arc<Matches>,
@@ -104,8 +109,9 @@ async fn receive_upload(
 
 fn report(result: &ScanResult, with_descriptions: bool) -> SbomVulnerabilitiesResponse {
     let all = &result.matches.findings;
+    let advice = Advice::new(all);
     let item = |selected: &SelectedFinding| {
-        vulnerability(&all[selected.index], *selected, with_descriptions)
+        vulnerability(&all[selected.index], *selected, &advice, with_descriptions)
     };
     let mut vulnerabilities: Vec<_> = result.selected.iter().map(item).collect();
     if vulnerabilities.is_empty() {
@@ -113,7 +119,7 @@ fn report(result: &ScanResult, with_descriptions: bool) -> SbomVulnerabilitiesRe
             .extend(not_checked_placeholder(&result.not_checked, result.image.created_at));
     }
     SbomVulnerabilitiesResponse {
-        sbom_id: result.image.digest.to_string(),
+        sbom_id: result.id.to_string(),
         vulnerabilities,
         kedge_not_checked: Some(convert::not_checked(&result.not_checked)),
     }
@@ -129,7 +135,7 @@ async fn stateless_scan(
     let upload = receive_upload(cx, caller, Permission::GetImageEvaluation, request).await?;
     // The budget is held until the response is serialized.
     let memory = checks::verdict_memory(cx);
-    let requires_feeds = requires_feeds(cx, None)?;
+    let feeds = RequiredFeeds::read(cx, None).await?;
     cx.allow(caller, Permission::GetImageEvaluation)?;
     let tag = full_tag(&tag)?;
     let policy_id = checks::resolve_policy_id(cx, caller, policy_id.as_deref()).await?;
@@ -145,10 +151,10 @@ async fn stateless_scan(
     let evaluator = cx.system().evaluator();
     let mut verdict =
         evaluator.evaluate(&result.image, &tag, Some(&policy_id), false, &memory).await?;
-    if requires_feeds {
-        verdict.detail.stop_if_feeds_are_missing();
-    }
-    let image = result.image.clone();
+    feeds.enforce(&mut verdict.detail);
+    verdict.detail.problems.extend(checks::stale_feeds::warning(cx, &result.image).await?);
+
+    let image = Image { digest: result.id, ..result.image.clone() };
     let checked =
         ImageEvaluations { image, tag, policy_id, evaluations: vec![verdict], base: None };
     large(move || {
@@ -186,9 +192,16 @@ async fn scan(
 ) -> Result<ScanResult, AppError> {
     let imports = cx.system().imports();
     let sbom = document::parse_sbom(cx, turn, sbom).await?;
+    // Image lists and waivers name the image that the SBOM describes.
+    let described = tag.map(|_| (sbom.target.manifest, sbom.target.config));
+    let (manifest, config) = described.unwrap_or_default();
+
     let stored = imports.store(sbom, attachments).await?;
     let now = cx.now();
-    let digest = Digest::of(format!("scan\0{}", stored.result.sbom_content).as_bytes());
+    let id = Digest::of(format!("scan\0{}", stored.result.sbom_content).as_bytes());
+    let digest = manifest.unwrap_or(id);
+    let known = cx.handle().read(|view| image::brief(view, &caller.account, &digest))?;
+
     let reference = tag.and_then(|tag| tag.parse::<Reference>().ok());
     let image_tag = reference.map(|name| ImageTag {
         registry: name.registry,
@@ -200,8 +213,8 @@ async fn scan(
     let image = Image {
         account: caller.account.clone(),
         digest,
-        parent_digest: digest,
-        image_id: Some(stored.result.image_id),
+        parent_digest: known.map_or(digest, |known| known.parent_digest),
+        image_id: config.or(Some(stored.result.image_id)),
         tags: image_tag.into_iter().collect(),
         analysis: AnalysisState::Analyzed,
         created_at: now,
@@ -214,9 +227,9 @@ async fn scan(
         failure: None,
     };
     let sbom = cx.system().results().sbom(&image).await?;
-    let matches = cx.system().matcher().of_image(&image, Arc::clone(&sbom)).await?;
+    let matches = cx.system().matcher().findings(&image, None, Arc::clone(&sbom)).await?;
     let selection = Selection { class: Class::All, vendor_only: false, base: None };
     let selected = select_findings(&image, &matches, &Matches::default(), &selection);
     let not_checked = not_checked(&matches.gaps(&sbom));
-    Ok(ScanResult { image, matches, selected, not_checked })
+    Ok(ScanResult { id, image, matches, selected, not_checked })
 }

@@ -3,13 +3,16 @@
 use super::{find_source, load_source_sbom};
 use crate::assets::content::anchore::{display_name, package_content};
 use crate::assets::content::package_kinds;
-use crate::assets::sboms::SbomFormat;
+use crate::assets::sboms::{SbomFormat, document_info};
 use crate::error::AppError;
-use crate::findings::checks::anchore::{action, findings, requires_feeds};
+use crate::findings::checks::anchore::{action, findings};
+use crate::findings::checks::required_feeds::RequiredFeeds;
+use crate::findings::checks::stale_feeds;
 use crate::findings::vulnerabilities::anchore::{not_checked_placeholder, vulnerability};
 use crate::findings::vulnerabilities::{Class, SelectedFinding, Selection, select_findings};
 use crate::handler::{Handlers, JSON, Response, Serialized, convert, large, unknown};
 use crate::identity::Identity;
+use crate::system::generations::kedge::feed_age;
 use crate::{Context, blocking};
 use kedge_api::anchore::checks::PolicyStatus;
 use kedge_api::anchore::content::{CONTENT_TYPES, ContentCount, ImageContentSummary};
@@ -28,10 +31,12 @@ use kedge_api::kedge::findings::convert::not_checked;
 use kedge_artifact::advisory::FixState;
 use kedge_artifact::finding::Matches;
 use kedge_cluster::Handle;
+use kedge_model::asset::StoredAsset;
 use kedge_model::permission::Permission;
 use kedge_model::source;
 use kedge_model::tokens::uuid_of;
-use kedge_sbom::{DocumentInfo, Format, write};
+use kedge_plan::Advice;
+use kedge_sbom::{Format, write};
 use kedge_state::row::StateError;
 use kedge_state::source as state;
 use std::sync::Arc;
@@ -93,7 +98,7 @@ async fn list_sources(
     let own = cx.team_digests(&account, teams, &[]).await?;
     let read = move |handle: &Handle| {
         let mut all = handle.read(|view| state::list(view, &account))?;
-        all.retain(|it| own.as_ref().is_none_or(|own| own.contains(&it.as_image().digest)));
+        all.retain(|it| own.as_ref().is_none_or(|own| own.contains(&it.digest())));
         all.sort_by(|a, b| (&a.name, &a.id).cmp(&(&b.name, &b.id)));
         Ok::<_, StateError>(all)
     };
@@ -126,13 +131,13 @@ async fn get_source_policy_check(
     GetSourcePolicyCheck { source_id: id, query }: GetSourcePolicyCheck,
 ) -> Result<Serialized<SourcePolicyEvaluation>, AppError> {
     let CheckSourceQuery { policy_id, kedge_allow_incomplete } = query;
-    let requires_feeds = requires_feeds(cx, kedge_allow_incomplete)?;
+    let feeds = RequiredFeeds::read(cx, kedge_allow_incomplete).await?;
     let source = find_source(cx, caller, &id).await?;
     let mut verdict =
         cx.system().evaluator().evaluate_source(&source, policy_id.as_deref()).await?;
-    if requires_feeds {
-        verdict.detail.stop_if_feeds_are_missing();
-    }
+    feeds.enforce(&mut verdict.detail);
+    verdict.detail.problems.extend(stale_feeds::warning(cx, &source).await?);
+
     let evaluation = move || {
         let detail = verdict.detail;
         let evaluation_time = detail.evaluated_at;
@@ -223,11 +228,8 @@ async fn sbom_response(
         SbomFormat::CycloneDx => Format::CYCLONEDX,
         SbomFormat::Spdx => Format::SPDX,
     };
-    let stored = cx.system().results().sbom_bytes(&source.as_image()).await?;
-    let name = source.name.to_string();
-    let bytes =
-        blocking(move || write(&sbom, format, &DocumentInfo::of_stored(&stored, name, None)))
-            .await?;
+    let info = document_info(cx, &source).await?;
+    let bytes = blocking(move || write(&sbom, format, &info)).await?;
     Ok(Response::bytes(JSON, bytes))
 }
 
@@ -273,17 +275,18 @@ async fn get_source_vulnerabilities(
         query;
     let class = Class::parse(&vuln_type)
         .ok_or_else(|| unknown("vulnerability type", VULNERABILITY_TYPES))?;
-    let selection = Selection { class, vendor_only: false, base: None };
+    let selection = Selection { class, vendor_only: will_not_fix == Some(false), base: None };
     let (source, sbom) = load_source_sbom(cx, caller, &id).await?;
-    let image = source.as_image();
-    let matches = cx.system().matcher().of_image(&image, Arc::clone(&sbom)).await?;
+    let matches = cx.system().matcher().findings(&source, None, Arc::clone(&sbom)).await?;
     let gaps = kedge_artifact::not_checked::not_checked(&matches.gaps(&sbom));
-    let selected = select_findings(&image, &matches, &Matches::default(), &selection);
+    let selected = select_findings(&source, &matches, &Matches::default(), &selection);
+    let stale_feed = cx.system().evaluator().stale_feed(&source).await?;
     let with_descriptions = include_vuln_description.unwrap_or(false);
     let response = move || {
         let all = &matches.findings;
+        let advice = Advice::new(all);
         let item = |finding: &SelectedFinding| {
-            vulnerability(&all[finding.index], *finding, with_descriptions)
+            vulnerability(&all[finding.index], *finding, &advice, with_descriptions)
         };
         let is_wont_fix =
             |finding: &SelectedFinding| all[finding.index].fix.state == FixState::WontFix;
@@ -293,12 +296,16 @@ async fn get_source_vulnerabilities(
         if vulnerabilities.is_empty() {
             vulnerabilities.extend(not_checked_placeholder(&gaps, source.last_updated));
         }
+
+        let (kedge_accepted_count, kedge_hidden) = selection.hidden(&matches);
         Ok(SourcePackageVulnerabilityResponse {
             source_id: source.id,
             vulnerability_type: vuln_type,
             vulnerabilities,
             kedge_not_checked: Some(not_checked(&gaps)),
-            kedge_accepted_count: Some(class.accepted_count(&matches)).filter(|count| *count > 0),
+            kedge_stale_feed: stale_feed.map(feed_age),
+            kedge_accepted_count,
+            kedge_hidden,
         })
     };
     large(response).await

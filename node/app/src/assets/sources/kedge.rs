@@ -3,17 +3,42 @@
 use super::find_source;
 use crate::Context;
 use crate::assets::images::kedge::verdict;
+use crate::assets::sboms::vulnerability_document;
 use crate::error::AppError;
-use crate::handler::Handlers;
+use crate::handler::{Handlers, Response};
 use crate::identity::Identity;
 use kedge_actors::checks::history::changed_inputs;
-use kedge_api::kedge::sources::{ListSourceVerdicts, Operations, SourceVerdict, SourceVerdictList};
+use kedge_api::kedge::sources::{
+    GetSourceCyclonedxJson, GetSourceCyclonedxXml, ListSourceVerdicts, Operations, SourceVerdict,
+    SourceVerdictList,
+};
 use kedge_model::limits::EVALUATIONS_KEPT_MAX;
 use kedge_model::source::{Outcome, RecordedVerdict, Source};
 use kedge_state::source;
 
 pub(crate) fn handlers() -> Handlers<Operations> {
-    Handlers::new().add(list_source_verdicts)
+    Handlers::new()
+        .add(list_source_verdicts)
+        .add(get_source_cyclonedx_json)
+        .add(get_source_cyclonedx_xml)
+}
+
+async fn get_source_cyclonedx_json(
+    cx: &Context,
+    caller: &Identity,
+    GetSourceCyclonedxJson { source_id, vuln_type, query }: GetSourceCyclonedxJson,
+) -> Result<Response, AppError> {
+    let source = find_source(cx, caller, &source_id).await?;
+    vulnerability_document(cx, &source, &vuln_type, query, false).await
+}
+
+async fn get_source_cyclonedx_xml(
+    cx: &Context,
+    caller: &Identity,
+    GetSourceCyclonedxXml { source_id, vuln_type, query }: GetSourceCyclonedxXml,
+) -> Result<Response, AppError> {
+    let source = find_source(cx, caller, &source_id).await?;
+    vulnerability_document(cx, &source, &vuln_type, query, true).await
 }
 
 async fn list_source_verdicts(

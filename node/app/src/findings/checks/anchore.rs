@@ -3,10 +3,10 @@
 use crate::Context;
 use crate::error::AppError;
 use crate::findings::checks;
+use crate::findings::checks::required_feeds::RequiredFeeds;
 use crate::findings::checks::{CheckInput, ImageEvaluations, PolicyFinding, Verdict};
 use crate::handler::{Handlers, Serialized, convert, large};
 use crate::identity::Identity;
-use crate::system::generations;
 use kedge_api::anchore::checks::{
     CheckQuery, GetImagePolicyCheckByDigest, Operations, PolicyAction, PolicyEvaluation,
     PolicyEvaluationDetails, PolicyEvaluationFinding, PolicyEvaluationRemediation,
@@ -52,6 +52,7 @@ pub(crate) fn findings(
                 matched_rule_id: found.matched_rule_id,
             }),
             inherited_from_base,
+            kedge_cve: row.cve,
         }
     };
     rows.into_iter().map(finding).collect()
@@ -143,15 +144,6 @@ pub(crate) fn evaluation(
     })
 }
 
-/// Returns true if a verdict that lacks feed data must be a stop. Call it before the evaluation,
-/// because the first sync may finish during it.
-pub(crate) fn requires_feeds(
-    cx: &Context,
-    allow_incomplete: Option<bool>,
-) -> Result<bool, AppError> {
-    Ok(allow_incomplete != Some(true) && !generations::has_synced_feeds(cx)?)
-}
-
 async fn get_image_policy_check_by_digest(
     cx: &Context,
     caller: &Identity,
@@ -169,16 +161,17 @@ async fn get_image_policy_check_by_digest(
     let input = CheckInput {
         policy_id,
         tag,
+        detail: detail.unwrap_or(true),
         history: history.unwrap_or(false),
         interactive: interactive.unwrap_or(false),
         base: base_digest,
     };
     // The reservation must last until the response is serialized.
     let memory = checks::verdict_memory(cx);
-    let requires_feeds = requires_feeds(cx, kedge_allow_incomplete)?;
+    let feeds = RequiredFeeds::read(cx, kedge_allow_incomplete).await?;
     let mut checked = checks::check_image(cx, caller, &digest, &input, &memory).await?;
-    if let Some(newest) = checked.evaluations.first_mut().filter(|_| requires_feeds) {
-        newest.detail.stop_if_feeds_are_missing();
+    if let Some(newest) = checked.evaluations.first_mut() {
+        feeds.enforce(&mut newest.detail);
     }
     large(move || evaluation(checked, detail.unwrap_or(true))).await
 }

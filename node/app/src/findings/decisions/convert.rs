@@ -80,6 +80,7 @@ pub(super) fn to_decision(row: Decision, now: Timestamp) -> api::Decision {
         created_at: row.created_at,
         revision: row.revision,
         history: history.collect(),
+        repositories: Vec::new(),
     }
 }
 

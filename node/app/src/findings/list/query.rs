@@ -22,6 +22,7 @@ use kedge_artifact::advisory::SeverityRank;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::package::PackageKind;
 use kedge_artifact::time::Timestamp;
+use kedge_model::asset::StoredAsset;
 use kedge_model::permission::Permission;
 use kedge_model::rejection::{Rejection, RejectionCode};
 use kedge_model::tokens::AccountName;
@@ -318,7 +319,7 @@ fn application_assets(
                 assets.extend(
                     match application::resolve_artifact(view, account, &association.artifact)? {
                         ArtifactTarget::Image(image) => Some(image.digest),
-                        ArtifactTarget::Source(source) => Some(source.as_image().digest),
+                        ArtifactTarget::Source(source) => Some(source.digest()),
                         ArtifactTarget::Missing => None,
                     },
                 );

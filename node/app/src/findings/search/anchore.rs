@@ -69,6 +69,7 @@ pub(super) fn to_image_reference(view: &ImageView) -> api::ImageReference {
         image_id: image.image_id.map(|id| id.hex()),
         analyzed_at: image.analyzed_at,
         tag_history: view.tags.iter().map(tag).collect(),
+        kedge_name: view.other_name(),
         kedge_more_tags: Some(view.more_tags).filter(|count| *count > 0),
     }
 }

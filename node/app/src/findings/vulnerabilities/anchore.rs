@@ -5,7 +5,6 @@ use crate::assets::content::package_type_name;
 use crate::assets::images;
 use crate::assets::images::is_outdated;
 use crate::assets::sboms;
-use crate::assets::sboms::FindingDetails;
 use crate::error::AppError;
 use crate::findings::vulnerabilities;
 use crate::findings::vulnerabilities::{
@@ -28,6 +27,8 @@ use kedge_artifact::advisory::{Epss, FixState, Severity, SeverityRank};
 use kedge_artifact::finding::Finding;
 use kedge_artifact::not_checked::NotChecked;
 use kedge_artifact::time::Timestamp;
+use kedge_model::permission::Permission;
+use kedge_plan::Advice;
 
 /// The feed's name in the contract; clients group by it.
 const FEED: &str = "vulnerabilities";
@@ -134,6 +135,7 @@ pub(crate) fn to_vendor_data(ratings: &Ratings<'_>) -> Vec<VendorDataObject> {
 pub(crate) fn vulnerability(
     finding: &Finding,
     chosen: SelectedFinding,
+    advice: &Advice<'_>,
     with_description: bool,
 ) -> ImagePackageVulnerability {
     let description = || {
@@ -165,6 +167,8 @@ pub(crate) fn vulnerability(
         is_kev: finding.kev.is_some(),
         epss: ratings.package_epss().into_iter().collect(),
         inherited_from_base: chosen.inherited,
+        kedge_upgrade_to: advice.later_version(finding),
+        kedge_cve: finding.other_display_id(),
         kedge_risk: Some(finding.risk.score),
         kedge_fix_state: Some(fix_word(finding.fix.state).to_owned()),
         annotation_status: finding.vex.as_ref().map(|remark| remark.status.as_str().to_owned()),
@@ -219,6 +223,8 @@ pub(crate) fn not_checked_placeholder(
         inherited_from_base: false,
         annotation_status: None,
         annotation_uuid: None,
+        kedge_upgrade_to: None,
+        kedge_cve: None,
         kedge_risk: None,
         kedge_fix_state: None,
     })
@@ -239,24 +245,8 @@ async fn export_cyclonedx(
     request: DocumentRequest,
 ) -> Result<Response, AppError> {
     let DocumentRequest { digest, vuln_type, query, is_xml } = request;
-    let VulnerabilityDocumentQuery {
-        force_refresh: _,
-        include_vuln_description,
-        include_annotation_detail,
-        vendor_only,
-    } = query;
-    let media_type = if is_xml { "application/xml" } else { "application/json" };
-    let class = Class::parse(&vuln_type)
-        .ok_or_else(|| unknown("vulnerability type", VULNERABILITY_TYPES))?;
-    let vendor_only = vendor_only.unwrap_or(true);
-    let selection = Selection { class, vendor_only, base: None };
-    let details = FindingDetails {
-        texts: include_vuln_description.unwrap_or(false),
-        remarks: include_annotation_detail.unwrap_or(false),
-    };
-    let document =
-        sboms::vulnerability_document(cx, caller, &digest, &selection, details, is_xml).await?;
-    Ok(Response::bytes(media_type, document))
+    let image = images::analyzed_image(cx, caller, &digest, Permission::GetImage).await?;
+    sboms::vulnerability_document(cx, &image, &vuln_type, query, is_xml).await
 }
 
 async fn get_image_vulnerabilities_by_digest_cyclonedx_json(
@@ -297,26 +287,31 @@ async fn get_image_vulnerabilities_by_digest(
         include_vuln_description,
         vendor_only,
         base_digest,
+        kedge_repository,
     } = query;
     let class = Class::parse(&vuln_type)
         .ok_or_else(|| unknown("vulnerability type", VULNERABILITY_TYPES))?;
     let vendor_only = vendor_only.unwrap_or(true);
     let selection = Selection { class, vendor_only, base: base_digest };
-    let report = vulnerabilities::vulnerabilities(cx, caller, &digest, &selection).await?;
+    let name = vulnerabilities::parse_repository(kedge_repository.as_deref())?;
+    let report =
+        vulnerabilities::vulnerabilities(cx, caller, &digest, name.as_ref(), &selection).await?;
     let with_description = include_vuln_description.unwrap_or(false);
     let problem = |details: String| {
         vec![BaseImageProblem { problem_type: "base_image_not_usable".to_owned(), details }]
     };
     let response = move || {
         let findings = &report.matches.findings;
+        let advice = Advice::new(findings);
         let item = |chosen: &SelectedFinding| {
-            vulnerability(&findings[chosen.index], *chosen, with_description)
+            vulnerability(&findings[chosen.index], *chosen, &advice, with_description)
         };
         let mut vulnerabilities: Vec<_> = report.chosen.iter().map(item).collect();
         if vulnerabilities.is_empty() {
             let analyzed = report.image.analyzed_at.unwrap_or(report.image.created_at);
             vulnerabilities.extend(not_checked_placeholder(&report.not_checked, analyzed));
         }
+        let (kedge_accepted_count, kedge_hidden) = selection.hidden(&report.matches);
         Ok(ImagePackageVulnerabilityResponse {
             image_digest: report.image.digest,
             base_digest: report.base_digest,
@@ -325,8 +320,9 @@ async fn get_image_vulnerabilities_by_digest(
             vulnerabilities,
             kedge_not_checked: Some(not_checked(&report.not_checked)),
             kedge_analysis_outdated: report.image.result.as_ref().map(is_outdated),
-            kedge_stale_feed: report.oldest_feed.filter(|age| age.is_stale).map(feed_age),
-            kedge_accepted_count: Some(report.accepted_count).filter(|count| *count > 0),
+            kedge_stale_feed: report.stale_feed.map(feed_age),
+            kedge_accepted_count,
+            kedge_hidden,
             base_image_problems: report.base_problem.map(problem),
         })
     };

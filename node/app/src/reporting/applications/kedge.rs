@@ -8,20 +8,24 @@ use crate::findings::checks;
 use crate::handler::{Handlers, Response, Serialized, large};
 use crate::identity::Identity;
 use crate::limits::VERSION_MEMBER_CONCURRENCY;
+use crate::system::generations::kedge::feed_age;
 use crate::{Context, blocking};
 use futures::stream::{StreamExt as _, TryStreamExt as _};
 use http::header::CONTENT_DISPOSITION;
 use kedge_actors::checks::export::openvex_of_all;
+use kedge_actors::checks::joined::Vulnerability;
 use kedge_api::kedge::applications as api;
 use kedge_api::kedge::applications::{
     ComposeVersion, GetVersionComposition, GetVersionFindings, GetVersionPackages, GetVersionSbom,
     GetVersionVerdict, GetVersionVex, Operations,
 };
 use kedge_api::kedge::findings::convert::not_checked;
+use kedge_artifact::finding::display_id;
 use kedge_artifact::purl;
 use kedge_model::application::Artifact;
 use kedge_model::evaluation::Action;
 use kedge_model::permission::Permission;
+use kedge_policy::Outcome;
 use kedge_sbom::{DocumentInfo, Format, write};
 use kedge_state::application::ArtifactTarget;
 
@@ -38,7 +42,7 @@ pub(crate) fn handlers() -> Handlers<Operations> {
 
 fn member_to_api(member: &Member) -> api::VersionMember {
     let kind = match member.association.artifact {
-        Artifact::Image(_) => "image",
+        Artifact::Image(_) | Artifact::NamedImage { .. } => "image",
         Artifact::Tag { .. } => "tag",
         Artifact::Source(_) => "source",
     };
@@ -98,7 +102,9 @@ fn index_to_api(index: usize) -> u32 {
 }
 
 fn finding_to_api(MergedFinding { finding, members }: &MergedFinding<'_>) -> api::VersionFinding {
+    let Vulnerability { id, cves, .. } = &*finding.vulnerability;
     api::VersionFinding {
+        cve: Some(display_id(id, cves)).filter(|shown| *shown != id).cloned(),
         vulnerability: finding.vulnerability.id.clone(),
         severity: finding.vulnerability.severity.as_str().to_owned(),
         package: finding.package.clone(),
@@ -122,6 +128,8 @@ fn findings_to_api(findings: &VersionFindings) -> api::VersionFindings {
     api::VersionFindings {
         composition: composition_to_api(&findings.composition),
         not_checked: gaps.collect(),
+        stale_feed: None,
+        hidden_count: findings.by_member.iter().flatten().map(|it| it.hidden_count).sum(),
         findings: findings.merge().iter().map(finding_to_api).collect(),
     }
 }
@@ -132,8 +140,9 @@ async fn get_version_findings(
     GetVersionFindings { application, version }: GetVersionFindings,
 ) -> Result<Serialized<api::VersionFindings>, AppError> {
     let composition = load_composition(cx, caller, &application, &version)?;
+    let stale_feed = results::stale_feed(cx, &composition).await?.map(feed_age);
     let findings = results::load_findings(cx, composition).await?;
-    large(move || Ok(findings_to_api(&findings))).await
+    large(move || Ok(api::VersionFindings { stale_feed, ..findings_to_api(&findings) })).await
 }
 
 async fn get_version_packages(
@@ -181,16 +190,19 @@ async fn get_version_verdict(
     let verdict_to_api = |(index, verdict): (usize, &MemberVerdict)| api::MemberVerdict {
         member: index_to_api(index),
         action: verdict.action.map(action_name),
+        verdict: Some(verdict.outcome.as_str().to_owned()),
+        name: verdict.name.clone(),
         at: verdict.at,
         not_checked: not_checked(&verdict.not_checked),
     };
-    let is_complete =
-        verdicts.iter().all(|verdict| verdict.action.is_some() && verdict.not_checked.is_empty());
+    let outcome = verdicts.iter().map(|verdict| verdict.outcome).max();
     let worst = verdicts.iter().filter_map(|verdict| verdict.action).max();
     Ok(api::VersionVerdict {
         composition: composition_to_api(&composition),
+        stale_feed: results::stale_feed(cx, &composition).await?.map(feed_age),
         policy_id,
-        passed: is_complete && worst.is_some_and(|action| action != Action::Stop),
+        passed: matches!(outcome, Some(Outcome::Go | Outcome::Warn)),
+        verdict: outcome.map(|outcome| outcome.as_str().to_owned()),
         action: worst.map(action_name),
         verdicts: verdicts.iter().enumerate().map(verdict_to_api).collect(),
     })
@@ -223,8 +235,8 @@ async fn get_version_vex(
     let composition = load_composition(cx, caller, &application, &version)?;
     let evaluator = cx.system().evaluator();
     let mut exports = Vec::new();
-    for (member, image) in composition.members.iter().zip(results::analyzed_images(&composition)) {
-        let Some(image) = image else { continue };
+    for member in &composition.members {
+        let Some(asset) = member.asset() else { continue };
         let source_purl = match &member.target {
             ArtifactTarget::Source(source) => {
                 let name = &source.name;
@@ -233,7 +245,7 @@ async fn get_version_vex(
             ArtifactTarget::Image(_) | ArtifactTarget::Missing => None,
         };
         exports.push(async move {
-            let mut export = evaluator.vex_of(&image).await?;
+            let mut export = evaluator.vex_of(&*asset).await?;
             if let Some(source_purl) = source_purl {
                 export.products = vec![source_purl];
             }

@@ -6,13 +6,14 @@ use crate::findings::checks;
 use crate::limits::VERSION_MEMBER_CONCURRENCY;
 use crate::{Context, blocking};
 use futures::stream::{StreamExt as _, TryStreamExt as _};
+use kedge_actors::checks::evaluator::action;
 use kedge_actors::checks::joined::{ImageFindings, PackageFinding};
+use kedge_actors::feeds::age::FeedAge;
 use kedge_artifact::not_checked::NotChecked;
 use kedge_artifact::sbom::Sbom;
 use kedge_artifact::time::Timestamp;
-use kedge_model::application::Artifact;
 use kedge_model::evaluation::Action;
-use kedge_model::image::Image;
+use kedge_policy::Outcome;
 use kedge_sbom::merge::{MergedSbom, merge};
 use kedge_sbom::{Document, DocumentInfo, Format};
 use kedge_state::application::ArtifactTarget;
@@ -64,8 +65,11 @@ impl VersionFindings {
 }
 
 pub(super) struct MemberVerdict {
+    pub outcome: Outcome,
     /// `None` if the member is missing or not analyzed.
     pub action: Option<Action>,
+    /// The name that the member was evaluated under.
+    pub name: Option<String>,
     pub at: Option<Timestamp>,
     /// The gaps in the evaluation. A CI gate does not pass with a gap.
     pub not_checked: Vec<NotChecked>,
@@ -75,13 +79,30 @@ pub(super) async fn load_findings(
     cx: &Context,
     composition: Composition,
 ) -> Result<VersionFindings, AppError> {
-    let images = analyzed_images(&composition);
-    let analyzed = images.iter().flatten().cloned().collect();
+    let assets: Vec<_> =
+        composition.members.iter().map(|it| Some((it.asset()?, it.name()))).collect();
+    let is_analyzed: Vec<bool> = assets.iter().map(Option::is_some).collect();
+
+    let analyzed = assets.into_iter().flatten().collect();
     let joined = cx.system().joiner().of(&composition.version.id, analyzed).await?;
-    let mut joined = joined.iter();
+    let mut joined = joined.iter().cloned();
     let by_member =
-        images.iter().map(|image| image.as_ref().and_then(|_| joined.next()).map(Arc::clone));
+        is_analyzed.into_iter().map(|is_analyzed| is_analyzed.then(|| joined.next())?);
     Ok(VersionFindings { composition, by_member: by_member.collect() })
+}
+
+/// Returns the oldest stale feed that any member needs.
+pub(super) async fn stale_feed(
+    cx: &Context,
+    composition: &Composition,
+) -> Result<Option<FeedAge>, AppError> {
+    let mut stale = Vec::new();
+    for member in &composition.members {
+        if let Some(asset) = member.asset() {
+            stale.extend(cx.system().evaluator().stale_feed(&*asset).await?);
+        }
+    }
+    Ok(stale.into_iter().min_by_key(|age| age.fetched))
 }
 
 /// Returns each member's SBOM, or `None` for a member that is missing or not analyzed.
@@ -91,10 +112,10 @@ pub(super) async fn load_sboms(
 ) -> Result<Vec<Option<Arc<Sbom>>>, AppError> {
     let results = cx.system().results();
     let mut reads = Vec::new();
-    for image in analyzed_images(composition) {
+    for asset in composition.members.iter().map(Member::asset) {
         reads.push(async move {
-            match image {
-                Some(image) => results.sbom(&image).await.map(Some),
+            match asset {
+                Some(asset) => results.sbom(&*asset).await.map(Some),
                 None => Ok(None),
             }
         });
@@ -127,39 +148,37 @@ pub(super) async fn evaluate_member(
     policy: &str,
 ) -> Result<MemberVerdict, AppError> {
     let evaluator = cx.system().evaluator();
-    match &member.target {
+    let (name, detail, at) = match &member.target {
         ArtifactTarget::Source(source) => {
-            let verdict = evaluator.evaluate_source(source, Some(policy)).await?;
-            let action = match verdict.detail.final_action {
-                kedge_policy::Action::Go => Action::Go,
-                kedge_policy::Action::Warn => Action::Warn,
-                kedge_policy::Action::Stop => Action::Stop,
-            };
-            let at = Some(verdict.detail.evaluated_at);
-            let not_checked = verdict.detail.not_checked();
-            Ok(MemberVerdict { action: Some(action), at, not_checked })
+            let detail = evaluator.evaluate_source(source, Some(policy)).await?.detail;
+            let at = detail.evaluated_at;
+            (source.name.to_string(), detail, at)
         }
         ArtifactTarget::Image(image) if image.result.is_some() => {
-            let tag = match &member.association.artifact {
-                Artifact::Tag { .. } => Some(member.display_name()),
-                Artifact::Image(_) | Artifact::Source(_) => None,
-            };
-            let newest = || image.tags.first().map(|tag| tag.full_tag());
-            let tag = tag.or_else(newest).unwrap_or_default();
+            let tag = evaluator.worst_tag(image, member.tags.clone(), policy).await?;
+            let tag = tag.unwrap_or_default();
             let verdict = evaluator.check(image, &tag, policy, &checks::verdict_memory(cx)).await?;
-            let (action, at) = (Some(verdict.evaluation.action), Some(verdict.evaluation.at));
-            Ok(MemberVerdict { action, at, not_checked: verdict.detail.not_checked() })
+            (tag, verdict.detail, verdict.evaluation.at)
         }
         ArtifactTarget::Image(_) | ArtifactTarget::Missing => {
-            Ok(MemberVerdict { action: None, at: None, not_checked: Vec::new() })
+            let outcome = Outcome::Incomplete;
+            return Ok(MemberVerdict {
+                outcome,
+                action: None,
+                name: None,
+                at: None,
+                not_checked: Vec::new(),
+            });
         }
-    }
-}
+    };
 
-/// Returns each member as an image, or `None` for a member that is missing or not analyzed.
-pub(super) fn analyzed_images(composition: &Composition) -> Vec<Option<Image>> {
-    let image = |member: &Member| member.as_image().filter(|image| image.result.is_some());
-    composition.members.iter().map(image).collect()
+    Ok(MemberVerdict {
+        outcome: detail.outcome(),
+        action: Some(action(detail.final_action)),
+        name: Some(name),
+        at: Some(at),
+        not_checked: detail.not_checked(),
+    })
 }
 
 /// Wraps a stored SBOM as an input for `merge`.

@@ -185,7 +185,7 @@ fn upgrade(row: &FindingRow) -> WeeklyItem {
         ("package_type", package.kind.as_str()),
     ];
     WeeklyItem {
-        title: format!("Upgrade {} {} to {}", artifact(row), package.version, package.fixed_in),
+        title: format!("Upgrade {} {} to {}", artifact(row), package.version, package.upgrade_to),
         findings: linked(row.finding_count, &filter),
         detail: reach(&row.findings, row.asset_count),
         teams: wording::teams(&row.teams),

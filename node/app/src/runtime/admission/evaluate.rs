@@ -1,9 +1,9 @@
 //! Evaluates one image: selects the rule, resolves the current digest and applies the rule.
 
+use super::policy::{PolicyNames, apply_rule};
 use crate::Context;
 use crate::assets::images::is_single_manifest;
 use crate::error::AppError;
-use crate::findings::checks::evaluation_tag;
 use crate::limits::{ADMISSION_LOCK_COUNT, ADMISSION_NAMES_MAX, SIGNATURE_WAIT, TAG_CACHE_TTL};
 use crate::runtime::admission::images;
 use kedge_actors::signatures::Location;
@@ -11,9 +11,7 @@ use kedge_artifact::digest::Digest;
 use kedge_artifact::reference::Reference;
 use kedge_model::admission::{Mode, Outcome, Pin, Rule, Webhook};
 use kedge_model::evaluation::Evaluation;
-use kedge_model::image::Image;
 use kedge_model::tokens::AccountName;
-use kedge_policy::Action;
 use kedge_state::account::AccountKey;
 use kedge_state::{image, signature};
 use quick_cache::sync::Cache;
@@ -21,15 +19,16 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Mutex;
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, timeout_at};
 
 use super::advice::StoppedImage;
 use super::denylist::Denylist;
 use super::images::Members;
-use super::rules::{find_rule, rule_policy};
+use super::rules::find_rule;
 use super::skipped::SkippedImages;
-use super::summary::{VerdictSummary, summarize};
+use super::summary::VerdictSummary;
 use super::workload::Workload;
+use super::written_tag::WrittenTag;
 
 /// The inputs that all images of one review share.
 pub(super) struct ReviewContext<'a> {
@@ -68,31 +67,31 @@ pub(super) struct ImageResult {
 
 /// The partial results for an image, which remain available after a timeout.
 #[derive(Default)]
-struct Progress {
+pub(super) struct Progress {
     /// The reference's current digest, which may be that of an image index.
     resolved: Option<Digest>,
     evaluated: Option<Digest>,
     /// The repository and the digest that the workload pulls.
-    location: Option<Location>,
+    pub(super) location: Option<Location>,
     /// Set if the image denylist selects the reference or one of its images.
     denial: Option<String>,
     /// The results for the platforms that have been evaluated.
     results: Vec<PlatformResult>,
-    stopped: Option<StoppedImage>,
-    verdicts: Vec<Evaluation>,
+    pub(super) stopped: Option<StoppedImage>,
+    pub(super) verdicts: Vec<Evaluation>,
 }
 
 pub(super) struct Caches {
     /// The digest of each tag, and the time when it was resolved.
     tags: Cache<(AccountKey, String), (Digest, Instant)>,
     /// Keyed by the digest of the verdict's document.
-    summaries: Cache<Digest, Arc<VerdictSummary>>,
+    pub(super) summaries: Cache<Digest, Arc<VerdictSummary>>,
     /// Held during a policy evaluation, because the reviews of all replicas arrive at once.
     locks: Vec<Mutex<()>>,
 }
 
 impl Caches {
-    fn lock_for(&self, image: &Digest, tag: &str, policy: &str) -> &Mutex<()> {
+    pub(super) fn lock_for(&self, image: &Digest, tag: &str, policy: &str) -> &Mutex<()> {
         let mut hasher = DefaultHasher::new();
         (image.as_bytes(), tag, policy).hash(&mut hasher);
         &self.locks[hasher.finish() as usize % self.locks.len()]
@@ -118,9 +117,24 @@ pub(super) enum PlatformResult {
 }
 
 impl PlatformResult {
-    /// Prefixes the reason with the image's platform.
-    fn with_platform(self, image: &Image) -> Self {
-        let prefix = |reason: String| format!("{}: {reason}", image.platform);
+    /// A greater rank is a worse result. Among equal outcomes, it selects the most informative reason.
+    pub(super) const fn rank(&self, rule: &Rule) -> (Outcome, u8) {
+        match self {
+            Self::Passed(None) => (Outcome::Allow, 0),
+            Self::Passed(Some(_)) => (Outcome::Warn, 1),
+            Self::Unknown(_) => (rule.unknown, 2),
+            Self::Failed(_) => (rule.failed, 3),
+        }
+    }
+
+    /// Returns true if no other result can be worse.
+    pub(super) fn is_final(&self, rule: &Rule) -> bool {
+        matches!(self, Self::Failed(_)) && is_failure_final(rule)
+    }
+
+    /// Prefixes the reason with the platform or tag that it applies to.
+    pub(super) fn for_subject(self, subject: &str) -> Self {
+        let prefix = |reason: String| format!("{subject}: {reason}");
         match self {
             Self::Passed(reason) => Self::Passed(reason.map(prefix)),
             Self::Failed(reason) => Self::Failed(prefix(reason)),
@@ -129,18 +143,23 @@ impl PlatformResult {
     }
 }
 
+fn is_failure_final(rule: &Rule) -> bool {
+    rule.failed >= rule.unknown.max(Outcome::Warn)
+}
+
 /// Returns the worst outcome of any platform under this rule, and its reason.
 fn worst_outcome(rule: &Rule, results: Vec<PlatformResult>) -> (Outcome, String) {
-    // Among equal outcomes, the weight selects the most informative reason.
-    let outcomes = results.into_iter().map(|result| match result {
-        PlatformResult::Passed(None) => (Outcome::Allow, 0, "the image passed".to_owned()),
-        PlatformResult::Passed(Some(reason)) => (Outcome::Warn, 1, reason),
-        PlatformResult::Unknown(reason) => (rule.unknown, 2, reason),
-        PlatformResult::Failed(reason) => (rule.failed, 3, reason),
-    });
-    let worst = outcomes.max_by_key(|(outcome, weight, _)| (*outcome, *weight));
-    let (outcome, _, reason) =
-        worst.unwrap_or_else(|| (rule.unknown, 0, "the reference resolves to no image".to_owned()));
+    let worst = results.into_iter().max_by_key(|result| result.rank(rule));
+    let no_image = || PlatformResult::Unknown("the reference resolves to no image".to_owned());
+    let worst = worst.unwrap_or_else(no_image);
+
+    let (outcome, _) = worst.rank(rule);
+    let reason = match worst {
+        PlatformResult::Passed(None) => "the image passed".to_owned(),
+        PlatformResult::Passed(Some(reason))
+        | PlatformResult::Unknown(reason)
+        | PlatformResult::Failed(reason) => reason,
+    };
     if rule.mode == Mode::Audit && outcome != Outcome::Allow {
         return (Outcome::Allow, format!("audit, would {}: {reason}", outcome.as_str()));
     }
@@ -150,6 +169,32 @@ fn worst_outcome(rule: &Rule, results: Vec<PlatformResult>) -> (Outcome, String)
 pub(super) async fn evaluate_image(
     cx: &Context,
     review: &ReviewContext<'_>,
+    image: &str,
+) -> ImageResult {
+    let rule = find_rule(review.webhook, review.workload, image);
+    let result = evaluate_under_rule(cx, review, rule, image).await;
+
+    // A tag selects a more lenient rule only if it has pointed to the digest that follows it.
+    let reference = image.parse::<Reference>().ok();
+    let Some(written) = reference.as_ref().and_then(WrittenTag::of) else { return result };
+    let other = find_rule(review.webhook, review.workload, &written.with_placeholder());
+    if other == rule || result.outcome == Outcome::Block || written.is_true(cx, review).await {
+        return result;
+    }
+
+    let mut without_tag = evaluate_under_rule(cx, review, other, image).await;
+    if without_tag.outcome <= result.outcome {
+        return result;
+    }
+    without_tag.reason =
+        format!("the tag is not known to have this digest: {}", without_tag.reason);
+    without_tag
+}
+
+async fn evaluate_under_rule(
+    cx: &Context,
+    review: &ReviewContext<'_>,
+    rule: Option<&Rule>,
     image: &str,
 ) -> ImageResult {
     let result = |outcome, reason: String, rule: &str| ImageResult {
@@ -162,7 +207,7 @@ pub(super) async fn evaluate_image(
         stopped: None,
         verdicts: Vec::new(),
     };
-    let Some(rule) = find_rule(review.webhook, review.workload, image) else {
+    let Some(rule) = rule else {
         return result(review.webhook.unmatched, "no rule matches".to_owned(), "");
     };
     if rule.mode == Mode::Breakglass {
@@ -201,8 +246,7 @@ async fn evaluate_platforms(
     let account = &review.webhook.account;
     let (mut members, reference) = resolve_image(cx, review, rule, image, progress).await?;
     progress.results.extend(members.missing.map(PlatformResult::Unknown));
-    let is_failure_final = rule.failed >= rule.unknown.max(Outcome::Warn);
-    let mut name: Option<String> = None;
+    let mut names: Option<PolicyNames> = None;
     for digest in members.digests {
         if !members.is_index {
             progress.evaluated = Some(digest);
@@ -210,7 +254,7 @@ async fn evaluate_platforms(
         let stored = cx.handle().read(|view| image::get(view, account, &digest))?;
         let analyzed = match stored.filter(|stored| stored.result.is_some()) {
             Some(stored) => Ok(stored),
-            None if progress.denial.is_some() && is_failure_final => break,
+            None if progress.denial.is_some() && is_failure_final(rule) => break,
             None if review.is_dry_run => {
                 let reason = "the image is not analyzed, and a dry run does not add images";
                 progress.results.push(PlatformResult::Unknown(reason.to_owned()));
@@ -220,29 +264,32 @@ async fn evaluate_platforms(
         };
         let result = match analyzed {
             Ok(image) => {
-                // All platforms are evaluated under the same name.
-                name = name.or_else(|| evaluation_tag(&image.tags, &digest, reference.as_ref()));
-                let result =
-                    apply_rule(cx, review, rule, &image, name.as_deref(), progress).await?;
-                if let (PlatformResult::Failed(reason), Some(tag)) = (&result, &name) {
-                    let (tag, policy, reason) = (tag.clone(), rule.policy.clone(), reason.clone());
-                    progress.stopped = Some(StoppedImage { digest, tag, policy, reason });
-                }
-                if let (PlatformResult::Passed(_) | PlatformResult::Unknown(_), Some(tag)) =
-                    (&result, &name)
-                {
+                // All platforms are evaluated under the same names.
+                let names = match &mut names {
+                    Some(names) => names,
+                    None => names.insert(PolicyNames::new(cx, &image, reference.as_ref())?),
+                };
+                let result = apply_rule(cx, review, rule, &image, names, progress).await?;
+
+                if !matches!(result, PlatformResult::Failed(_)) {
                     let images =
                         members.listed.take().map(|it| it.skipped.clone()).unwrap_or_default();
-                    let skipped = SkippedImages { images, sibling: &image, tag, rule };
-                    progress
-                        .results
-                        .extend(skipped.check(cx, review, progress.location.as_ref()).await);
+                    for tag in &names.tags {
+                        let images = images.clone();
+                        let skipped = SkippedImages { images, sibling: &image, tag, rule };
+                        let location = progress.location.as_ref();
+                        progress.results.extend(skipped.check(cx, review, location).await);
+                    }
                 }
-                if members.is_index { result.with_platform(&image) } else { result }
+                if members.is_index {
+                    result.for_subject(&image.platform.to_string())
+                } else {
+                    result
+                }
             }
             Err(failure) => PlatformResult::Failed(failure),
         };
-        let is_decided = matches!(result, PlatformResult::Failed(_)) && is_failure_final;
+        let is_decided = result.is_final(rule);
         progress.results.push(result);
         if is_decided {
             break;
@@ -301,25 +348,6 @@ async fn resolve_image(
     Ok((members, Some(reference)))
 }
 
-async fn apply_rule(
-    cx: &Context,
-    review: &ReviewContext<'_>,
-    rule: &Rule,
-    image: &Image,
-    name: Option<&str>,
-    progress: &mut Progress,
-) -> Result<PlatformResult, AppError> {
-    match (rule.mode, name) {
-        (Mode::Analysis | Mode::Breakglass, _) => Ok(PlatformResult::Passed(None)),
-        (Mode::Policy | Mode::Audit, Some(name)) => {
-            apply_policy(cx, review, image, name, &rule.policy, progress).await
-        }
-        (Mode::Policy | Mode::Audit, None) => Ok(PlatformResult::Unknown(
-            "the image has no name to evaluate the policy against".to_owned(),
-        )),
-    }
-}
-
 /// Resolves a reference to its current digest in the registry, because tags are mutable.
 pub(super) async fn resolve_digest(
     cx: &Context,
@@ -339,94 +367,4 @@ pub(super) async fn resolve_digest(
     let digest = cx.system().registries().digest(account, reference).await?;
     tags.insert(key, (digest, Instant::now()));
     Ok(digest)
-}
-
-async fn apply_policy(
-    cx: &Context,
-    review: &ReviewContext<'_>,
-    image: &Image,
-    tag: &str,
-    policy: &str,
-    progress: &mut Progress,
-) -> Result<PlatformResult, AppError> {
-    let account = &image.account;
-    let Some(policy) = rule_policy(cx, account, policy)? else {
-        return Ok(PlatformResult::Unknown(match policy {
-            "" => format!("account {account} has no active policy"),
-            id => format!("the admission rule uses policy {id}, which does not exist"),
-        }));
-    };
-    let compiled = cx.system().evaluator().compiled(policy.document).await?;
-    // Reviews otherwise use this node's state as it is, which may still have a deleted signer.
-    let is_confirmed = !compiled.required_context().attestations
-        || matches!(timeout(review.signature_wait(), cx.confirm()).await, Ok(Ok(())));
-    let (is_read_only, signatures) = (review.is_dry_run || !is_confirmed, cx.system().signatures());
-    if !is_read_only {
-        signatures.ensure_looked_up(image, review.signature_wait()).await;
-    }
-    let evaluate = || verdict_summary(cx, image, tag, &policy.id, is_read_only);
-    let (mut summary, mut verdict) = evaluate().await?;
-    if summary.lacks_signature && !is_read_only {
-        signatures.retry(image, progress.location.clone(), review.signature_wait()).await;
-        // The image has failed, and an error must not turn that into an unknown result.
-        if let Ok(Ok(newer)) = timeout(review.signature_wait(), evaluate()).await {
-            (summary, verdict) = newer;
-        }
-    }
-    progress.verdicts.push(verdict);
-    let reason = format!("policy {}: {}", policy.name, summary.reason);
-    Ok(match summary.action {
-        Some(Action::Go | Action::Warn) if !is_confirmed => PlatformResult::Unknown(
-            "the node has no quorum, so it cannot confirm that the signers are current".to_owned(),
-        ),
-        Some(Action::Go) => PlatformResult::Passed(None),
-        Some(Action::Warn) => PlatformResult::Passed(Some(reason)),
-        Some(Action::Stop) => PlatformResult::Failed(reason),
-        None => PlatformResult::Unknown(reason),
-    })
-}
-
-/// Summarizes the stored verdict if it is current, and otherwise evaluates the policy.
-async fn verdict_summary(
-    cx: &Context,
-    image: &Image,
-    tag: &str,
-    policy: &str,
-    is_dry_run: bool,
-) -> Result<(Arc<VerdictSummary>, Evaluation), AppError> {
-    let (evaluator, caches) = (cx.system().evaluator(), &cx.runtime.admission.caches);
-    let mut guard = None;
-    loop {
-        let newest = evaluator.current(image, tag, policy).await?;
-        let cached = newest.as_ref().and_then(|newest| caches.summaries.get(&newest.details));
-        match (cached, newest, &guard) {
-            (Some(cached), Some(newest), _) => return Ok((cached, newest)),
-            (None, Some(newest), Some(_)) => return Ok((load_summary(cx, &newest).await?, newest)),
-            (_, None, Some(_)) => {
-                let memory = evaluator.memory_budget();
-                let verdict =
-                    evaluator.evaluate(image, tag, Some(policy), !is_dry_run, &memory).await?;
-                return Ok((Arc::new(summarize(&verdict.detail)), verdict.evaluation));
-            }
-            // Check again after locking, because the previous holder may have stored a verdict.
-            (_, _, None) => {
-                guard = Some(caches.lock_for(&image.digest, tag, policy).lock().await);
-            }
-        }
-    }
-}
-
-async fn load_summary(
-    cx: &Context,
-    evaluation: &Evaluation,
-) -> Result<Arc<VerdictSummary>, AppError> {
-    let summaries = &cx.runtime.admission.caches.summaries;
-    if let Some(cached) = summaries.get(&evaluation.details) {
-        return Ok(cached);
-    }
-    let evaluator = cx.system().evaluator();
-    let verdict = evaluator.load_verdict(evaluation, &evaluator.memory_budget()).await?;
-    let summary = Arc::new(summarize(&verdict.detail));
-    summaries.insert(evaluation.details, Arc::clone(&summary));
-    Ok(summary)
 }

@@ -2,7 +2,8 @@
 
 use crate::findings::signatures::lacks_signature;
 use crate::limits::{REASON_CHARS_MAX, REASON_FINDINGS_MAX};
-use kedge_policy::evaluation::FinalReason;
+use kedge_policy::Outcome;
+use kedge_policy::evaluation::{FinalReason, with_cve};
 use kedge_policy::{Action, Evaluation};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -17,7 +18,7 @@ pub(super) struct VerdictSummary {
 pub(super) fn summarize(verdict: &Evaluation) -> VerdictSummary {
     let action = verdict.final_action;
     let gaps = verdict.not_checked();
-    if action != Action::Stop
+    if verdict.outcome() == Outcome::Incomplete
         && let Some(first) = gaps.first()
     {
         let reason = truncate(&format!("not checked: {first}"));
@@ -29,7 +30,10 @@ pub(super) fn summarize(verdict: &Evaluation) -> VerdictSummary {
     let count = deciding().count() as u64 + verdict.unlisted_finding_count;
     let first: Vec<String> = deciding()
         .take(REASON_FINDINGS_MAX)
-        .map(|finding| shorten_message(&finding.message, &finding.trigger_id))
+        .map(|finding| match &finding.cve {
+            Some(cve) => truncate(&with_cve(Some(cve), &finding.message)),
+            None => shorten_message(&finding.message, &finding.trigger_id),
+        })
         .collect();
     let reason = match (action, count) {
         _ if verdict.final_action_reason == FinalReason::Denylisted => {

@@ -3,6 +3,7 @@
 use kedge_artifact::advisory::{FixState, SeverityRank};
 use kedge_artifact::finding::Finding;
 use kedge_policy::Action;
+use kedge_policy::Outcome;
 use kedge_policy::evaluation::{Evaluation, PolicyFinding};
 use kedge_policy::gates::vulnerabilities::trigger_id;
 use std::collections::HashSet;
@@ -71,7 +72,9 @@ pub(super) fn by_verdict(findings: &[Finding], verdict: &Evaluation) -> Rating {
         });
     }
     // Harbor allows unknown severities, but an incomplete evaluation must not pass.
-    if !is_stopped && let Some(first) = verdict.not_checked().first() {
+    if verdict.outcome() == Outcome::Incomplete
+        && let Some(first) = verdict.not_checked().first()
+    {
         others.push(Stop {
             gate: "policy".to_owned(),
             trigger: "not_checked".to_owned(),

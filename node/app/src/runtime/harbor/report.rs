@@ -115,10 +115,13 @@ fn finding_item(finding: &Finding, rank: SeverityRank) -> VulnerabilityItem {
     if rank != finding.severity {
         attributes.insert("advisory_severity".to_owned(), finding.severity.title().into());
     }
+    if finding.other_display_id().is_some() {
+        attributes.insert("advisory".to_owned(), field(&finding.vulnerability).into());
+    }
     attributes.insert("path".to_owned(), field(&finding.path).into());
     attributes.insert("purl".to_owned(), field(&finding.purl).into());
     VulnerabilityItem {
-        id: field(&finding.vulnerability),
+        id: field(finding.display_id()),
         package: field(&finding.package_name),
         version: field(&finding.package_version),
         fix_version: field(&finding.fix.versions.join(", ")),

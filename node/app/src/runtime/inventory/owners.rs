@@ -41,8 +41,8 @@ pub(crate) struct Workload {
     pub(crate) kind: &'static str,
     pub(crate) name: String,
     pub(crate) pod_count: u64,
-    /// The images that the account has, each with a reported reference.
-    pub(crate) images: BTreeMap<Digest, String>,
+    /// The images that the account has, each with its reported references.
+    pub(crate) images: BTreeMap<Digest, BTreeSet<String>>,
     /// The references of the other images.
     pub(crate) unknown_images: BTreeSet<String>,
 }
@@ -148,7 +148,7 @@ fn group<'a>(
         workload.pod_count += u64::from(counted.insert(&container.of));
         let reference = &container.image_tag;
         if let Some(digest) = resolver.image(container, machines.and_then(|it| it.of(node)))? {
-            workload.images.entry(digest).or_insert_with(|| reference.clone());
+            workload.images.entry(digest).or_default().insert(reference.clone());
         } else {
             workload.unknown_images.insert(reference.clone());
         }

@@ -168,6 +168,9 @@ pub(crate) async fn placement(cx: &Context, account: &AccountName) -> Result<Pla
     if let Some(cached) = cache.get(&key).filter(|cached| cached.is_usable_at(log_index)) {
         return Ok(cached.placement);
     }
+
+    cx.system().watches().running_references(account).await?;
+
     let mut container_count = 0;
     let since = cx.now().plus_ms(-INVENTORY_CURRENT_MS);
     let mut known: HashMap<(Runtime, String, String), Arc<Namespace>> = HashMap::new();

@@ -26,7 +26,7 @@ fn offers(
 ) -> Vec<Value> {
     let mut all = Vec::new();
     for other in others.iter().filter(|other| other.image_digest != own.image_digest) {
-        let tag = other.image_detail.first().map(|detail| detail.full_tag.as_str());
+        let tag = other.name();
         let digest = other.image_digest.to_string();
         all.push(offer(&digest, tag.unwrap_or(&digest), Some(&other.created_at.to_string())));
     }

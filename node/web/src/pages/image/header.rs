@@ -39,8 +39,10 @@ pub(super) async fn head(visit: &Visit, tab: &str) -> Result<(AnchoreImage, Valu
         assets::by_id(visit, ids),
         visit.client.call(GetImageSignatures { image_digest: digest(visit) })
     );
+    let (latest, evaluated_tag) = evaluation?.unzip();
     let context = context! {
         tab,
+        evaluated_tag,
         totals,
         signatures_problem => signatures.as_ref().err().map(PageError::value),
         signatures => Serde(signatures.unwrap_or_default()),
@@ -48,7 +50,7 @@ pub(super) async fn head(visit: &Visit, tab: &str) -> Result<(AnchoreImage, Valu
         feeds => feeds.map(Serde),
         here => format!("{}/images/{}", crate::BASE, visit.segment("digest")),
         image => Serde(image.clone()),
-        latest => evaluation?.map(Serde),
+        latest => latest.map(Serde),
         running => if_allowed(running)?.map(|running| Serde(running.images)),
     };
     Ok((image, context))

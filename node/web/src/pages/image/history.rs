@@ -22,8 +22,8 @@ async fn verdicts(
 
 pub(crate) async fn show(visit: Visit) -> Content {
     let (image, head) = head(&visit, "history").await?;
-    let newest = image.image_detail.first().map(|detail| detail.full_tag.as_str());
-    let tag = visit.query("tag").or(newest).map(str::to_owned);
+    let evaluated = head.get_attr("evaluated_tag").unwrap_or_default();
+    let tag = evaluated.as_str().or(visit.query("tag")).or(image.name()).map(str::to_owned);
     let is_analyzed = image.analysis_status == AnalysisStatus::Analyzed;
     let image_digest = digest(&visit);
     let (asked, verdicts) = match &tag {

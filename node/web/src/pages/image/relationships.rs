@@ -28,8 +28,7 @@ fn source_name(source: &Source) -> String {
 }
 
 fn tag_of(image: &AnchoreImage) -> String {
-    let tag = image.image_detail.first().map(|detail| detail.full_tag.clone());
-    tag.unwrap_or_else(|| image.image_digest.to_string())
+    image.name().map_or_else(|| image.image_digest.to_string(), str::to_owned)
 }
 
 /// Returns the related artifact's name and page, if it still exists.

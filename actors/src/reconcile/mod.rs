@@ -1,0 +1,290 @@
+//! Keeps the stored verdicts of current and running assets up to date.
+//!
+//! Each verdict has a status with its gaps, the keys of its inputs and the period in which it is
+//! valid. `scan` compares those with the current state, as defined in `freshness`, and this module
+//! evaluates the assets that differ. No change needs a trigger of its own, and a new leader
+//! continues where the last one stopped. See `docs/decisions/043-reconciliation.md`.
+
+mod attempts;
+pub mod freshness;
+mod scan;
+
+use crate::checks::verdicts::NewVerdict;
+use crate::limits::{
+    RECONCILE_ERROR_PAUSE, RECONCILE_IDLE_MAX, RECONCILE_PAUSE_FACTOR, REEVALUATED_AT_A_TIME,
+    REFRESHED_AT_A_TIME,
+};
+use crate::runtime::fault::Fault;
+use crate::runtime::shared::blocking;
+use crate::services::Services;
+use attempts::{Attempt, Attempts, VerdictKey};
+use freshness::AccountInputs;
+use futures::{StreamExt, stream};
+use kedge_artifact::time::Timestamp;
+use kedge_model::account::AccountState;
+use kedge_model::alert;
+use kedge_model::asset::AssetRow;
+use kedge_model::job::Task;
+use kedge_model::limits::ALERTS_SETTLED_MAX;
+use kedge_model::tokens::AccountName;
+use kedge_model::verdict::{self, VerdictStatus};
+use kedge_state::{account, job};
+use scan::OutdatedAsset;
+use std::collections::{BTreeSet, HashMap, HashSet};
+use std::ops::Range;
+use std::time::Duration;
+use tokio::sync::Mutex;
+use tokio::time::Instant;
+
+/// The leader's state between passes. Losing it costs only time.
+#[derive(Default)]
+pub(crate) struct Reconciler(Mutex<HashMap<AccountName, Progress>>);
+
+#[derive(Default)]
+struct Progress {
+    /// Set while all verdicts are known to be current.
+    idle: Option<Idle>,
+    /// The last applied entry before the last scan that found nothing outdated.
+    log_index: Option<u64>,
+    paused_until: Option<Instant>,
+    /// The durations of the last two complete scans. One may include the end of a table's rebuild.
+    scan_times: [Duration; 2],
+    attempts: Attempts,
+    /// The cluster version during these attempts.
+    level: u32,
+    /// The failing tags whose alerts were checked.
+    failing: HashSet<VerdictKey>,
+}
+
+struct Idle {
+    validity: Range<Timestamp>,
+    since: Instant,
+}
+
+impl Progress {
+    fn is_due(&self, log_index: Option<u64>, now: Timestamp) -> bool {
+        let is_unchanged = |idle: &Idle| {
+            self.log_index == log_index
+                && idle.validity.contains(&now)
+                && idle.since.elapsed() < RECONCILE_IDLE_MAX
+        };
+        self.paused_until.is_none_or(|until| until <= Instant::now())
+            && !self.idle.as_ref().is_some_and(is_unchanged)
+    }
+
+    fn scan_time(&self) -> Duration {
+        self.scan_times[0].min(self.scan_times[1])
+    }
+}
+
+/// The result of evaluating one asset.
+enum Evaluated {
+    Image(Vec<NewVerdict>),
+    /// The verdict is already stored.
+    Source(VerdictStatus),
+    /// The asset was deleted, or a job is about to evaluate it.
+    Skipped,
+}
+
+impl Reconciler {
+    /// Returns the number of evaluated assets. Accounts take turns, so that none waits for the
+    /// backlog of another.
+    pub(crate) async fn run(&self, services: &Services) -> Result<u64, Fault> {
+        let shared = &services.shared;
+        let mut accounts = self.0.lock().await;
+        let mut count = 0;
+        let mut failure = None;
+
+        loop {
+            let mut names = shared.handle.read(account::list)?;
+            names.retain(|account| account.state == AccountState::Enabled);
+            accounts.retain(|name, _| names.iter().any(|account| account.name == *name));
+
+            // Any write can outdate any account, so the pause depends on the cost of all scans.
+            let scan_time: Duration = accounts.values().map(Progress::scan_time).sum();
+            let pause = (scan_time * RECONCILE_PAUSE_FACTOR).min(RECONCILE_IDLE_MAX);
+
+            let before = count;
+            for account in names.into_iter().map(|account| account.name) {
+                let progress = accounts.entry(account.clone()).or_default();
+                let log_index = shared.handle.state_digest().map(|(index, _)| index);
+                if !progress.is_due(log_index, shared.now()) {
+                    continue;
+                }
+
+                match take_turn(services, &account, log_index, progress).await {
+                    Ok(0) => progress.paused_until = Some(Instant::now() + pause),
+                    Ok(evaluated) => count += evaluated,
+                    Err(fault) => {
+                        progress.paused_until = Some(Instant::now() + RECONCILE_ERROR_PAUSE);
+                        let message = format!("account {account}: {fault}");
+                        failure = Some(Fault { message, ..fault });
+                    }
+                }
+            }
+
+            if count == before || !shared.handle.is_leader() {
+                return failure.map_or(Ok(count), Err);
+            }
+        }
+    }
+}
+
+/// Scans an account and evaluates some of its outdated assets. Returns their number.
+async fn take_turn(
+    services: &Services,
+    account: &AccountName,
+    log_index: Option<u64>,
+    progress: &mut Progress,
+) -> Result<u64, Fault> {
+    let started = Instant::now();
+    progress.idle = None;
+    let Some(current) = services.evaluator.account_inputs(account).await? else { return Ok(0) };
+
+    // After an upgrade is finalized, the statuses that were only in memory can be stored.
+    if std::mem::replace(&mut progress.level, current.level) != current.level {
+        progress.attempts.clear();
+    }
+
+    let scan = scan::scan(services, &current, &progress.attempts).await?;
+    // A scan of a partial table mostly waits for matching, and a long pause would delay the verdicts.
+    if !scan.is_partial {
+        progress.scan_times = [started.elapsed(), progress.scan_times[0]];
+    }
+    progress.attempts = scan.attempts;
+
+    if scan.outdated.is_empty() {
+        settle_alerts(services, &current, &scan.failing, &progress.failing).await?;
+        progress.failing = scan.failing;
+
+        // The table learns of an entry shortly after it is applied, so one scan is not enough.
+        let is_stable = std::mem::replace(&mut progress.log_index, log_index) == log_index;
+        if is_stable && !scan.is_partial {
+            progress.idle = Some(Idle { validity: current.now..scan.valid_until, since: started });
+        }
+        return Ok(0);
+    }
+
+    let mut count = 0;
+    for batch in scan.outdated.chunks(REFRESHED_AT_A_TIME) {
+        count += evaluate_batch(services, &current, batch, &mut progress.attempts).await?;
+        if count >= REEVALUATED_AT_A_TIME {
+            break;
+        }
+
+        // Verdicts under a policy that was just replaced would be outdated at once.
+        let active = services.evaluator.policy(account, None).await?;
+        if (&active.id, active.document) != (&current.policy.id, current.policy.document) {
+            break;
+        }
+    }
+    Ok(count as u64)
+}
+
+/// Returns the number of assets that were not skipped. An asset that fails does not stop the others.
+async fn evaluate_batch(
+    services: &Services,
+    current: &AccountInputs,
+    batch: &[OutdatedAsset],
+    attempts: &mut Attempts,
+) -> Result<usize, Fault> {
+    let all: Vec<_> = batch.iter().map(|outdated| evaluate(services, current, outdated)).collect();
+    let results: Vec<_> = stream::iter(all).buffered(services.evaluator.processors).collect().await;
+
+    let mut count = 0;
+    let mut verdicts = Vec::new();
+    let mut new_attempts = Vec::new();
+    for (OutdatedAsset { asset, names, .. }, result) in batch.iter().zip(results) {
+        let statuses = match result {
+            Ok(Evaluated::Skipped) => continue,
+            Ok(Evaluated::Source(status)) => vec![status],
+            Ok(Evaluated::Image(new)) => {
+                let statuses = new.iter().map(|verdict| verdict.status.clone()).collect();
+                verdicts.extend(new);
+                statuses
+            }
+            Err(error) => {
+                tracing::warn!(asset = asset.name(), %error, "failed to re-evaluate, retrying");
+                Vec::new()
+            }
+        };
+        count += 1;
+
+        // The next scan forgets the attempt if the status is then current.
+        for (name, wanted) in names {
+            let key = (asset.digest, name.clone());
+            let status = statuses.iter().find(|it| it.name == *name && it.inputs == *wanted);
+            let attempt = match status.filter(|_| current.level < verdict::LEVEL) {
+                Some(status) => Attempt::confirmed(status),
+                None => Attempt::unsuccessful(*wanted, attempts.get(&key)),
+            };
+            new_attempts.push((key, attempt));
+        }
+    }
+
+    services.evaluator.commit(verdicts).await?;
+    attempts.extend(new_attempts);
+    Ok(count)
+}
+
+async fn evaluate(
+    Services { shared, evaluator, .. }: &Services,
+    AccountInputs { account, policy, .. }: &AccountInputs,
+    OutdatedAsset { asset, names, .. }: &OutdatedAsset,
+) -> Result<Evaluated, Fault> {
+    let Some(stored) = shared.handle.read(|view| asset.load(view, account))? else {
+        return Ok(Evaluated::Skipped);
+    };
+    let image = match stored.row() {
+        AssetRow::Image(image) => image,
+        AssetRow::Source(source) => {
+            return Ok(Evaluated::Source(evaluator.record_source_verdict(source, policy).await?));
+        }
+    };
+
+    // The job first looks for signatures and carries annotations over. An earlier verdict could
+    // open a false alert.
+    let jobs = shared.handle.read(|view| job::of_image(view, account, &image.digest))?;
+    if jobs.iter().any(|job| matches!(job.task, Task::Evaluate { .. }) && !job.state.is_final()) {
+        return Ok(Evaluated::Skipped);
+    }
+
+    let tags: Vec<String> = names.iter().map(|(name, _)| name.clone()).collect();
+    Ok(Evaluated::Image(evaluator.reevaluate(image, &tags, policy).await?))
+}
+
+/// Updates the alerts of tags that started or stopped to fail without a new verdict, for example
+/// because the tag's newest image was deleted.
+async fn settle_alerts(
+    Services { shared, .. }: &Services,
+    current: &AccountInputs,
+    failing: &HashSet<VerdictKey>,
+    checked: &HashSet<VerdictKey>,
+) -> Result<(), Fault> {
+    let changed = failing.symmetric_difference(checked);
+    let tags: BTreeSet<String> = changed.map(|(_, tag)| tag.clone()).collect();
+    if tags.is_empty() || current.level < alert::LEVEL {
+        return Ok(());
+    }
+
+    let handle = shared.handle.clone();
+    let account = current.account.clone();
+    let policy = current.policy.id.clone();
+    let find_unsettled = move || {
+        let mut unsettled = Vec::new();
+        for tag in tags {
+            if !handle.read(|view| kedge_state::alert::is_settled(view, &account, &tag, &policy))? {
+                unsettled.push((tag, policy.clone()));
+            }
+        }
+        Ok::<_, Fault>(unsettled)
+    };
+    let unsettled = blocking(move || Ok(find_unsettled())).await??;
+
+    for tags in unsettled.chunks(ALERTS_SETTLED_MAX) {
+        let account = current.account.clone();
+        let change = alert::Change::Settle { account, tags: tags.to_vec(), images: Vec::new() };
+        shared.propose(change.into()).await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,63 @@
+//! The ignore files and flags that suppress the findings of a scan.
+
+use super::ScanArgs;
+use super::ignore::IgnoreFile;
+use crate::Session;
+use kedge_api::kedge::findings::convert::fix_word;
+use kedge_artifact::advisory::FixState;
+use kedge_artifact::finding::{Finding, Matches, Suppressed};
+use kedge_artifact::sbom::Sbom;
+use kedge_assess::Waivers;
+
+#[derive(Clone, Copy)]
+pub(super) struct ScanWaivers<'a> {
+    pub(super) files: &'a [IgnoreFile],
+    pub(super) args: &'a ScanArgs,
+}
+
+impl Waivers for ScanWaivers<'_> {
+    fn apply(&self, sbom: &Sbom, matches: &mut Matches) {
+        for file in self.files {
+            file.apply(sbom, matches);
+        }
+
+        for finding in std::mem::take(&mut matches.findings) {
+            match self.flag_that_hides(&finding) {
+                None => matches.findings.push(finding),
+                Some((rule, reason)) => {
+                    let rule = rule.to_owned();
+                    matches.suppressed.push(Suppressed { finding, rule, reason });
+                }
+            }
+        }
+    }
+}
+
+impl ScanWaivers<'_> {
+    /// Warns about the entries of ignore files that match no finding.
+    pub(super) fn check_use(&self, session: &Session, sbom: &Sbom, matches: &Matches) {
+        for file in self.files {
+            file.check_use(session, sbom, matches);
+        }
+    }
+
+    /// Returns the rule and the reason.
+    fn flag_that_hides(&self, finding: &Finding) -> Option<(&'static str, String)> {
+        let args = self.args;
+
+        // Malware has no fixed version: the fix is to remove it.
+        if finding.is_malware() {
+            None
+        } else if args.ignore_states.contains(&finding.fix.state) {
+            let state = fix_word(finding.fix.state).replace('_', "-");
+            Some(("ignored_state", format!("--ignore-states {state}")))
+        } else if args.hides(finding.severity) {
+            let names: Vec<String> = args.severity.iter().map(ToString::to_string).collect();
+            Some(("severity", format!("--severity {}", names.join(","))))
+        } else if args.only_fixed && finding.fix.state != FixState::Fixed {
+            Some(("not_fixed", "--only-fixed".to_owned()))
+        } else {
+            None
+        }
+    }
+}
