@@ -32,6 +32,12 @@ part() { # NAME COMMAND…
 # Optimised, so that the cases fit into a night; overflow checks stay on.
 part properties env PROPTEST_CASES="${CASES:-20000}" CARGO_PROFILE_RELEASE_OVERFLOW_CHECKS=true \
   CARGO_PROFILE_RELEASE_DEBUG_ASSERTIONS=true cargo test --workspace --release --locked --quiet
+model() { # NODES SEEDS STEPS
+  KEDGE_MODEL_NODES=$1 KEDGE_MODEL_SEEDS=$2 KEDGE_MODEL_STEPS=$3 \
+    cargo test --workspace --release --locked --quiet --test it model::every_answer
+}
+part model model 1 0..1000 20
+part model-cluster model 3 1000..1030 100
 part fuzz fuzz/run.sh "${FUZZ_S:-60}"
 part failpoints cargo test --workspace --release --locked --quiet \
   --features kedge-storage/failpoints,kedge-cluster/failpoints --test failpoints

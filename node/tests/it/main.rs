@@ -32,6 +32,7 @@ mod kernel_headers;
 mod lifecycle;
 mod limits;
 mod limits_page;
+mod model;
 mod monitoring;
 mod notifications;
 mod policies;
