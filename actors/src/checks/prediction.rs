@@ -51,7 +51,12 @@ impl Evaluator {
         };
 
         let facts = self.facts(asset).await?;
-        let matched = self.matched(asset, &name).await?;
+        let mut matched = self.matched(asset, &name).await?;
+        // As a gap of the SBOM, it remains in every prediction.
+        if let Some(gap) = self.matcher.lookups(asset)?.gap() {
+            Arc::make_mut(&mut matched.sbom).problems.push(gap);
+        }
+
         let matcher = self.matcher.for_asset(asset, &name).await?;
         Ok(Predictor { facts, name, matched, matcher, policy, now: self.shared.now() })
     }

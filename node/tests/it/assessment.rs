@@ -126,7 +126,8 @@ async fn an_image_is_incomplete_until_one_lookup_for_signed_sboms_has_succeeded(
     let expect_gap = async |has_gap: bool| {
         let is_listed = |page: &Value| (page["rows"][0]["verdict"] == "incomplete") == has_gap;
         it.node.admin.until("/kedge/v1/assets", is_listed).await;
-        for path in [&check, &format!("/v2/images/{digest}/vuln/all")] {
+        let plan = format!("/kedge/v1/images/{digest}/fix-plan");
+        for path in [&check, &plan, &format!("/v2/images/{digest}/vuln/all")] {
             assert_eq!(
                 it.text(path).await.contains("attachment_lookup_missing"),
                 has_gap,
