@@ -3,16 +3,40 @@
 
 use kedge_artifact::advisory::AdvisorySource;
 use kedge_artifact::finding::{Finding, Matches, Reason, Suppressed};
+use kedge_artifact::package::PackageId;
 use kedge_artifact::problem::Problem;
 use kedge_artifact::sbom::Sbom;
 use kedge_matcher::{AdvisoryCache, MatchOptions, Matching};
 use kedge_sbom::correct::{Correction, correct};
 use std::cmp::Reverse;
-use std::collections::{BTreeSet, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 
 /// Suppresses findings after matching. Decisions, ignore files and the flags of a scan are waivers.
 pub trait Waivers {
-    fn apply(&self, sbom: &Sbom, matches: &mut Matches);
+    fn apply(&self, sbom: &Sbom, matches: &mut Matches, partly_closed: &PartlyClosed);
+}
+
+/// One bit for each name of an asset: [`Adjustments::options`] first, then the other names.
+pub type NameBits = u64;
+
+/// The open findings that statements close under some names, but not under all. A waiver for the
+/// remaining names closes them.
+#[derive(Debug, Default)]
+pub struct PartlyClosed(HashMap<(String, PackageId), NameBits>);
+
+impl PartlyClosed {
+    /// Returns the names under which a finding is open, or `None` if it is open under all.
+    #[must_use]
+    pub fn open_under(&self, finding: &Finding) -> Option<NameBits> {
+        if self.0.is_empty() {
+            return None;
+        }
+        self.0.get(&key(finding)).copied()
+    }
+}
+
+fn key(finding: &Finding) -> (String, PackageId) {
+    (finding.vulnerability.clone(), finding.package.clone())
 }
 
 /// Everything besides the SBOM and the feeds that changes findings.
@@ -22,7 +46,7 @@ pub struct Adjustments<'a> {
     /// The VEX statements, exceptions and support channel for the asset's name.
     pub options: &'a MatchOptions,
     /// The options for its other names, if no single name is requested. A finding stays open unless
-    /// it is closed under every name.
+    /// it is closed under every name. There are fewer names than [`NameBits`] has bits.
     pub other_names: &'a [MatchOptions],
     pub waivers: Option<&'a dyn Waivers>,
 }
@@ -30,15 +54,6 @@ pub struct Adjustments<'a> {
 impl<'a> From<&'a MatchOptions> for Adjustments<'a> {
     fn from(options: &'a MatchOptions) -> Self {
         Self { corrections: &[], options, other_names: &[], waivers: None }
-    }
-}
-
-impl Adjustments<'_> {
-    /// Completes the result of [`Finder::find_before_waivers`].
-    pub fn apply_waivers(&self, sbom: &Sbom, matches: &mut Matches) {
-        if let Some(waivers) = self.waivers {
-            waivers.apply(sbom, matches);
-        }
     }
 }
 
@@ -54,7 +69,7 @@ impl Finder<'_> {
     #[must_use]
     pub fn find(&self, sbom: &Sbom, adjustments: Adjustments<'_>) -> Matches {
         let mut matches = self.find_before_waivers(sbom, adjustments);
-        adjustments.apply_waivers(sbom, &mut matches);
+        self.apply_waivers(sbom, adjustments, &mut matches);
         matches
     }
 
@@ -69,6 +84,33 @@ impl Finder<'_> {
             reopen(&mut matches, find(other));
         }
         matches
+    }
+
+    /// Completes the result of [`Self::find_before_waivers`].
+    pub fn apply_waivers(&self, sbom: &Sbom, adjustments: Adjustments<'_>, matches: &mut Matches) {
+        if let Some(waivers) = adjustments.waivers {
+            waivers.apply(sbom, matches, &self.partly_closed(sbom, adjustments));
+        }
+    }
+
+    /// Matches the SBOM under each name, if there are several.
+    #[must_use]
+    pub fn partly_closed(&self, sbom: &Sbom, adjustments: Adjustments<'_>) -> PartlyClosed {
+        let Adjustments { corrections, options, other_names, .. } = adjustments;
+        if other_names.is_empty() {
+            return PartlyClosed::default();
+        }
+
+        let mut open: HashMap<_, NameBits> = HashMap::new();
+        for (index, options) in std::iter::once(options).chain(other_names).enumerate() {
+            let matches = self.with_matching(sbom, corrections, options, |it| it.find());
+            for finding in &matches.findings {
+                *open.entry(key(finding)).or_default() |= 1 << index;
+            }
+        }
+
+        open.retain(|_, names| names.count_ones() as usize <= other_names.len());
+        PartlyClosed(open)
     }
 
     /// Explains why a vulnerability is not reported. Also returns its suppressed matches in kernel
@@ -117,8 +159,6 @@ pub fn unreadable_data<'a>(problems: impl IntoIterator<Item = &'a Problem>) -> O
 
 /// Reopens the findings that are open under another name.
 fn reopen(matches: &mut Matches, other: Matches) {
-    let key = |finding: &Finding| (finding.vulnerability.clone(), finding.package.clone());
-
     for problem in other.problems {
         if !matches.problems.contains(&problem) {
             matches.problems.push(problem);

@@ -16,6 +16,6 @@ mod unanalyzed;
 
 pub use assessment::{Assessment, Verdict};
 pub use asset::{Asset, AssetKind, ImageDetails};
-pub use findings::{Adjustments, Finder, Waivers, unreadable_data};
+pub use findings::{Adjustments, Finder, NameBits, PartlyClosed, Waivers, unreadable_data};
 pub use name::Name;
 pub use unanalyzed::UnanalyzedImage;

@@ -10,7 +10,7 @@ use kedge_artifact::finding::{Finding, Matches, Suppressed};
 use kedge_artifact::sbom::Sbom;
 use kedge_artifact::time::Timestamp;
 use kedge_artifact::vex::{self, Remark};
-use kedge_assess::{Name, Waivers};
+use kedge_assess::{Name, PartlyClosed, Waivers};
 use kedge_model::decision::{Action, Coverage, Decision, Scope, Status, Subject};
 use kedge_model::tokens::AccountName;
 use kedge_state::decision;
@@ -205,11 +205,13 @@ impl AssetDecisions {
         Digest::of(format!("{mark}{lines}").as_bytes()).hex()
     }
 
-    /// A finding is closed if every repository has a decision for it.
-    fn closing(&self, finding: &Finding) -> Option<&ActiveDecision> {
+    /// A finding is closed if every repository in which it is open has a decision for it.
+    fn closing(&self, finding: &Finding, partly_closed: &PartlyClosed) -> Option<&ActiveDecision> {
         let repositories = || 0..self.0.first().map_or(0, |first| first.places.len());
         let is_covered = |repository| self.0.iter().any(|it| it.covers(finding, repository));
-        if !repositories().all(is_covered) {
+        let open = partly_closed.open_under(finding);
+        let is_open = |repository: &usize| open.is_none_or(|bits| bits & (1 << repository) != 0);
+        if !repositories().filter(is_open).all(is_covered) {
             return None;
         }
 
@@ -221,10 +223,10 @@ impl AssetDecisions {
 
 impl Waivers for AssetDecisions {
     /// Moves the findings that a decision closes to the suppressed findings.
-    fn apply(&self, _: &Sbom, matches: &mut Matches) {
+    fn apply(&self, _: &Sbom, matches: &mut Matches, partly_closed: &PartlyClosed) {
         let count = matches.suppressed.len();
         for finding in std::mem::take(&mut matches.findings) {
-            match self.closing(&finding) {
+            match self.closing(&finding, partly_closed) {
                 Some(decision) => matches.suppressed.push(decision.suppress(finding)),
                 None => matches.findings.push(finding),
             }

@@ -22,7 +22,7 @@ use kedge_artifact::digest::Digest;
 use kedge_artifact::finding::{Matches, Reason, Suppressed};
 use kedge_artifact::problem::Problem;
 use kedge_artifact::sbom::Sbom;
-use kedge_assess::{Finder, Name, unreadable_data};
+use kedge_assess::{Finder, Name, PartlyClosed, unreadable_data};
 use kedge_feeds::dataset::Dataset;
 use kedge_feeds::published::Registry;
 use kedge_matcher::{AdvisoryCache, RULES_VERSION};
@@ -78,6 +78,10 @@ pub(crate) struct SbomMatcher {
 impl SbomMatcher {
     pub(crate) fn find(&self, sbom: &Sbom) -> Matches {
         self.finder().find(sbom, self.statements.adjustments())
+    }
+
+    pub(crate) fn partly_closed(&self, sbom: &Sbom) -> PartlyClosed {
+        self.finder().partly_closed(sbom, self.statements.adjustments())
     }
 
     fn finder(&self) -> Finder<'_> {
@@ -477,7 +481,7 @@ fn find_cached(shared: &Shared, matcher: &SbomMatcher, content: Digest, sbom: &S
         matches
     });
 
-    adjustments.apply_waivers(sbom, &mut matches);
+    matcher.finder().apply_waivers(sbom, adjustments, &mut matches);
     matches
 }
 

@@ -201,12 +201,10 @@ impl VexCache {
         let mut other_names = Vec::new();
         for name in names.iter().skip(1) {
             let other = in_repository(shared, &base, asset, name)?;
-            if !marks.contains(&other.mark) {
-                marks.push(other.mark.clone());
-                other_names.push(other.options.clone());
-            }
+            marks.push(other.mark.clone());
+            other_names.push(other.options.clone());
         }
-        if other_names.is_empty() {
+        if marks.iter().all(|mark| *mark == first.mark) {
             return Ok(first);
         }
 

@@ -205,6 +205,30 @@ async fn a_second_name_never_relaxes_the_verdict_of_a_release() {
 }
 
 #[tokio::test]
+async fn an_exception_in_one_repository_and_a_decision_in_the_other_close_a_finding() {
+    let it = Fixture::start().await;
+    let admin = &it.node.admin;
+    let (prod, _) = it.add("prod/app", &debian()).await;
+    it.add("staging/app", &debian()).await;
+    let is_open = async || {
+        let listed = it.json("/kedge/v1/findings?vulnerability=CVE-2030-0001").await;
+        let own = it.text(&format!("/v2/images/{}/vuln/all", debian().manifest.digest)).await;
+        (listed["finding_count"] != 0, own.contains("CVE-2030-0001"))
+    };
+
+    let (repository, _) = prod.rsplit_once(':').unwrap();
+    let exception = json!({"reason": "not reachable",
+        "subject": {"vulnerability": "CVE-2030-0001", "repository": repository}});
+    assert!(admin.post("/kedge/v1/exceptions", &exception).await.status.is_success());
+    assert_eq!(is_open().await, (true, true));
+
+    let decision = json!({"selection": {"filter": "repository=staging/app"}, "action": "accept",
+        "reason": "not exposed"});
+    assert!(admin.post("/kedge/v1/decisions", &decision).await.status.is_success());
+    assert_eq!(is_open().await, (false, false));
+}
+
+#[tokio::test]
 async fn an_annotation_does_not_carry_over_to_an_image_in_another_repository() {
     let it = Fixture::start().await;
     let [first, second] = ["1", "2"].map(|it| debian_layers().label("build", it).build());

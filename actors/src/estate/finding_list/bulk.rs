@@ -183,7 +183,7 @@ impl<'a> Insertion<'a> {
             self.individual |=
                 self.table.subset(assets, |asset| scopes.iter().any(|it| asset.may_be_in(it)));
         }
-        self.table.insert(record, assets.clone());
+        self.table.insert(record, assets.clone(), None);
     }
 
     fn has_statement(&mut self, id: &str) -> bool {

@@ -240,7 +240,7 @@ fn by_image(cache: &Cache, scope: &Numbers, filter: &FindingFilter) -> HashMap<D
     for entry in table.entries.iter().filter(|entry| entry.is_in_any(scope)) {
         let Some(hit) = Hit::select(&entry.record, filter) else { continue };
         let present = &entry.copies[0] & scope;
-        let undecided = cache.overlay.undecided(&entry.record, present.clone());
+        let undecided = cache.overlay.undecided(entry, present.clone());
         for number in present {
             let is_open = entry.record.state == State::Open && undecided.contains(number);
             all.entry(number).or_default().push(Arc::clone(&hit), is_open);

@@ -23,6 +23,7 @@ use crate::runtime::fault::Fault;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::finding::Matches;
 use kedge_artifact::time::Timestamp;
+use kedge_assess::PartlyClosed;
 use kedge_estate::{Index, Numbers};
 use kedge_feeds::dataset::Dataset;
 use kedge_model::source::Source;
@@ -246,28 +247,33 @@ impl Cache {
     }
 
     /// Stores the result of matching one asset.
-    pub(super) fn insert(&mut self, asset: &Asset, result: Result<&Matches, &Fault>) {
+    pub(super) fn insert(
+        &mut self,
+        asset: &Asset,
+        result: Result<(Arc<Matches>, PartlyClosed), Fault>,
+    ) {
         let Some(number) = self.table.number(&asset.digest) else { return };
         self.individual.remove(number);
-        let matches = match result {
+        let (matches, partly_closed) = match result {
             Ok(matches) => matches,
             Err(fault) => {
-                self.table.failed.insert(number, fault.message.clone());
+                self.table.failed.insert(number, fault.message);
                 self.last_failure.get_or_insert_with(Instant::now);
                 return;
             }
         };
-        let records: Vec<Record> =
-            stated(&matches.findings, &matches.suppressed).map(Record::new).collect();
+        let all = stated(&matches.findings, &matches.suppressed);
+        let records: Vec<_> =
+            all.map(|it| (Record::new(it), partly_closed.open_under(it.0))).collect();
         // An exception made during matching could be withdrawn before the next update notices it. The
         // asset therefore stays pending until the update has seen it.
-        if !records.iter().all(|record| self.inputs.can_explain(asset, record)) {
+        if !records.iter().all(|(record, _)| self.inputs.can_explain(asset, record)) {
             return;
         }
-        for record in records {
-            self.table.insert(record, Numbers::from([number]));
+        for (record, open_under) in records {
+            self.table.insert(record, Numbers::from([number]), open_under);
         }
-        for gap in gaps(matches) {
+        for gap in gaps(&matches) {
             self.table.gaps.entry(gap).or_default().insert(number);
         }
         self.table.checked.insert(number);

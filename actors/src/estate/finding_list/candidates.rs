@@ -100,7 +100,7 @@ impl<'a> Selector<'a> {
                 continue;
             };
             let state = if self.unfixed.is_some() { State::Fixed } else { entry.record.state };
-            for (decision, assets) in self.cache.overlay.about(&entry.record) {
+            for (decision, assets) in self.cache.overlay.about(entry) {
                 let decided = match decision.row.action {
                     _ if state != State::Open => break,
                     Action::Accept => State::Accepted,
@@ -173,7 +173,7 @@ impl<'a> Selector<'a> {
     /// selects the findings that were never assigned.
     fn assigned(&self, entry: &Entry, mut unassigned: Numbers, name: &str) -> Numbers {
         let mut assigned = Numbers::new();
-        for (decision, assets) in self.cache.overlay.about(&entry.record) {
+        for (decision, assets) in self.cache.overlay.about(entry) {
             if let Action::Assign(assignee) = &decision.row.action {
                 if assignee.eq_ignore_ascii_case(name) {
                     assigned |= &unassigned & &*assets;

@@ -68,6 +68,7 @@ use futures::StreamExt;
 use kedge_artifact::advisory::AdvisorySource;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::finding::Matches;
+use kedge_assess::PartlyClosed;
 use kedge_feeds::dataset::Dataset;
 use kedge_model::asset::StoredAsset;
 use kedge_model::tokens::AccountName;
@@ -216,7 +217,7 @@ impl Estate {
             // An exception that changes meanwhile is found by the next iteration's update.
             for asset in next {
                 let matches = self.match_asset(account, &asset, data.clone()).await;
-                cache.insert(&asset, matches.as_deref());
+                cache.insert(&asset, matches);
                 if Instant::now() >= until {
                     break;
                 }
@@ -256,10 +257,17 @@ impl Estate {
         account: &AccountName,
         asset: &Asset,
         data: Option<Arc<Dataset>>,
-    ) -> Result<Arc<Matches>, Fault> {
+    ) -> Result<(Arc<Matches>, PartlyClosed), Fault> {
         let stored = self.stored(account, asset)?;
         let statements = self.matcher.undecided_statements(&*stored).await?;
-        self.match_stored(&*stored, data, statements).await
+        let matches = self.match_stored(&*stored, data.clone(), Arc::clone(&statements)).await?;
+        if statements.adjustments().other_names.is_empty() {
+            return Ok((matches, PartlyClosed::default()));
+        }
+
+        let sbom = self.results.sbom_with(&*stored, &statements.attached).await?;
+        let matcher = self.matcher.with_inputs(data, statements);
+        off_thread(move || Ok((matches, matcher.partly_closed(&sbom)))).await
     }
 
     fn stored(&self, account: &AccountName, asset: &Asset) -> Result<Box<dyn StoredAsset>, Fault> {

@@ -4,10 +4,11 @@
 //! a decision changes the counts without any matching.
 
 use super::record::Record;
-use super::table::Table;
+use super::table::{Entry, Table};
 use crate::checks::decisions::{ActiveDecision, ActiveDecisions, CoverageIndex};
 use crate::limits::WAIVER_REPOSITORIES_MAX;
 use kedge_artifact::digest::Digest;
+use kedge_assess::NameBits;
 use kedge_estate::Numbers;
 use kedge_model::decision::Scope;
 use std::borrow::Cow;
@@ -23,15 +24,12 @@ pub(super) enum Reach {
     EveryName,
 }
 
-/// One bit for each of an asset's waiver repositories.
-type RepositoryBits = u64;
-
 /// A coverage, with its sets of places replaced by sets of assets.
 pub(super) struct Resolved {
     coverage: Arc<CoverageIndex>,
     sets: Vec<Numbers>,
     /// For each set, the assets in which it lacks repositories, with those repositories.
-    partial: Vec<HashMap<u32, RepositoryBits>>,
+    partial: Vec<HashMap<u32, NameBits>>,
 }
 
 impl Resolved {
@@ -83,10 +81,7 @@ impl Resolved {
         self.set_indexes(record).filter_map(|index| self.sets.get(index))
     }
 
-    fn partial_for<'a>(
-        &'a self,
-        record: &'a Record,
-    ) -> impl Iterator<Item = (u32, RepositoryBits)> {
+    fn partial_for<'a>(&'a self, record: &'a Record) -> impl Iterator<Item = (u32, NameBits)> {
         let sets = self.set_indexes(record).filter_map(|index| self.partial.get(index));
         sets.flatten().map(|(asset, lacking)| (*asset, *lacking))
     }
@@ -96,9 +91,9 @@ impl Resolved {
 fn in_repositories<'a>(
     table: &Table,
     names: impl Iterator<Item = &'a str>,
-) -> (Numbers, HashMap<u32, RepositoryBits>) {
+) -> (Numbers, HashMap<u32, NameBits>) {
     let mut complete = Numbers::new();
-    let mut partial: HashMap<u32, RepositoryBits> = HashMap::new();
+    let mut partial: HashMap<u32, NameBits> = HashMap::new();
 
     for name in names {
         for number in table.in_repository(name) {
@@ -164,18 +159,20 @@ impl Overlay {
         &self.decisions
     }
 
-    /// Returns the decisions about a record, newest first, each with a set of assets that it covers.
-    /// The assets that several decisions cover only together come last, under the newest of these.
+    /// Returns the decisions about an entry, newest first, each with a set of assets that it covers.
+    /// The assets that a decision covers only together with other waivers come last, under the
+    /// newest such decision.
     pub(super) fn about<'a>(
         &'a self,
-        record: &'a Record,
+        entry: &'a Entry,
     ) -> impl Iterator<Item = (&'a Arc<ActiveDecision>, Cow<'a, Numbers>)> {
+        let record = &*entry.record;
         let mut positions: Vec<usize> =
             ids(record).filter_map(|id| self.positions.get(id)).flatten().copied().collect();
         positions.sort_unstable();
         positions.dedup();
 
-        let together = self.covered_together(record, &positions);
+        let together = self.covered_together(entry, &positions);
         let alone = positions.into_iter().flat_map(move |position| {
             self.resolved[position].sets_for(record).map(move |set| (position, Cow::Borrowed(set)))
         });
@@ -184,16 +181,16 @@ impl Overlay {
         all.map(|(position, set)| (&self.decisions.all[position], set))
     }
 
-    fn covered_together(&self, record: &Record, positions: &[usize]) -> BTreeMap<usize, Numbers> {
+    fn covered_together(&self, entry: &Entry, positions: &[usize]) -> BTreeMap<usize, Numbers> {
         let mut together = BTreeMap::<usize, Numbers>::new();
         if positions.is_empty() {
             return together;
         }
 
-        let mut assets: HashMap<u32, (usize, RepositoryBits)> = HashMap::new();
+        let mut assets: HashMap<u32, (usize, NameBits)> = HashMap::new();
         for position in positions {
-            for (asset, lacking) in self.resolved[*position].partial_for(record) {
-                assets.entry(asset).or_insert((*position, lacking)).1 &= lacking;
+            for (asset, lacking) in self.resolved[*position].partial_for(&entry.record) {
+                assets.entry(asset).or_insert((*position, entry.open_under(asset))).1 &= lacking;
             }
         }
 
@@ -215,9 +212,9 @@ impl Overlay {
         resolved.sets_for(record).fold(partly, |all, set| all | set)
     }
 
-    /// Returns the subset of `assets` in which no decision closes the record.
-    pub(super) fn undecided(&self, record: &Record, assets: Numbers) -> Numbers {
-        let closing = self.about(record).filter(|(it, _)| it.row.action.closes_findings());
+    /// Returns the subset of `assets` in which no decision closes the entry.
+    pub(super) fn undecided(&self, entry: &Entry, assets: Numbers) -> Numbers {
+        let closing = self.about(entry).filter(|(it, _)| it.row.action.closes_findings());
         closing.fold(assets, |open, (_, closed)| open - &*closed)
     }
 }

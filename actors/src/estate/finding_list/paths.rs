@@ -43,7 +43,7 @@ impl PathLookup<'_> {
                 return Ok(());
             }
         }
-        let matches = self.estate.match_asset(self.account, &asset, self.data.clone()).await?;
+        let (matches, _) = self.estate.match_asset(self.account, &asset, self.data.clone()).await?;
         for row in rows {
             row.path = row.record.path_in(&matches, row.copy).unwrap_or_default().to_owned();
         }

@@ -158,7 +158,7 @@ impl<'a> RowBuilder<'a> {
         self.add_dates(&mut dates, candidate, &Numbers::from([number]));
         dates.overdue_count = dates.overdue_count.min(1);
         let latest = |is_wanted: fn(&Action) -> bool| {
-            let mut all = cache.overlay.about(record);
+            let mut all = cache.overlay.about(entry);
             let found =
                 all.find(|(it, assets)| is_wanted(&it.row.action) && assets.contains(number));
             found.map(|(decision, _)| Arc::clone(decision))

@@ -90,7 +90,7 @@ impl Cache {
 
         let entries = self.table.entries.iter();
         for entry in entries.filter(|it| it.record.state == State::Open && it.is_in_any(assets)) {
-            let open = self.overlay.undecided(&entry.record, &entry.copies[0] & assets);
+            let open = self.overlay.undecided(entry, &entry.copies[0] & assets);
             let term = entry.record.rule_input.term(epss);
 
             for number in entry.copies.iter().flat_map(|copies| copies & &open) {

@@ -6,6 +6,7 @@ use super::record::Record;
 use super::snapshot::Fingerprints;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::package::PackageKind;
+use kedge_assess::NameBits;
 use kedge_estate::Numbers;
 use kedge_model::exception::Scope;
 use kedge_model::first_seen::FindingKey;
@@ -86,9 +87,19 @@ pub(super) struct Entry {
     /// An asset can have several copies of a package version, for example for two architectures.
     /// The set at index `n` has the assets with more than `n` copies.
     pub(super) copies: Vec<Numbers>,
+    /// The assets in which statements close the finding in some of their waiver repositories, with
+    /// the other repositories.
+    partly_closed: BTreeMap<u32, NameBits>,
 }
 
 impl Entry {
+    /// Returns the waiver repositories of an asset in which no statement closes the finding.
+    pub(super) fn open_under(&self, asset: u32) -> NameBits {
+        // Copies can differ, and none of them may look closed while it is open.
+        let has_copies = self.copies.get(1).is_some_and(|set| set.contains(asset));
+        self.partly_closed.get(&asset).copied().filter(|_| !has_copies).unwrap_or(NameBits::MAX)
+    }
+
     /// Returns the number of findings in these assets.
     pub(super) fn count_in(&self, assets: &Numbers) -> u64 {
         self.copies.iter().map(|set| set.intersection_len(assets)).sum()
@@ -220,6 +231,7 @@ impl Table {
         for entry in &mut self.entries {
             entry.copies.iter_mut().for_each(|set| *set -= &assets);
             entry.copies.retain(|set| !set.is_empty());
+            entry.partly_closed.retain(|number, _| !assets.contains(*number));
         }
     }
 
@@ -232,12 +244,21 @@ impl Table {
     }
 
     /// Adds one finding to each of the assets.
-    pub(super) fn insert(&mut self, record: Record, mut assets: Numbers) {
+    pub(super) fn insert(
+        &mut self,
+        record: Record,
+        mut assets: Numbers,
+        open_under: Option<NameBits>,
+    ) {
         let position = match self.positions.get(&record) {
             Some(position) => *position,
             None => self.add_entry(Arc::new(record)),
         };
-        let copies = &mut self.entries[position].copies;
+        let Entry { copies, partly_closed, .. } = &mut self.entries[position];
+        if let Some(names) = open_under {
+            partly_closed.extend(assets.iter().map(|number| (number, names)));
+        }
+
         for set in copies.iter_mut() {
             let repeated = &*set & &assets;
             *set |= &assets;
@@ -256,6 +277,7 @@ impl Table {
             vulnerability: intern(&mut self.vulnerabilities, record.id.clone()),
             package: intern(&mut self.packages, package),
             copies: Vec::new(),
+            partly_closed: BTreeMap::new(),
             key: FindingKey::new(&record.id, record.kind, &record.package),
             dates: Dates::default(),
             record: Arc::clone(&record),

@@ -28,7 +28,7 @@ pub(super) fn add(cache: &Cache, rows: &mut [FindingRow]) {
             }
 
             let asset: Numbers = cache.table.number(&row.asset.digest).into_iter().collect();
-            if entry.is_in_any(&asset) && !cache.overlay.undecided(record, asset).is_empty() {
+            if entry.is_in_any(&asset) && !cache.overlay.undecided(entry, asset).is_empty() {
                 row.upgrade_to.clone_from(&record.fixed_in);
             }
         }

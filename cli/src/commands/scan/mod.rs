@@ -46,7 +46,7 @@ use data::Advisories;
 use ignore::IgnoreFile;
 use kedge_artifact::advisory::{FixState, SeverityRank};
 use kedge_artifact::finding::Matches;
-use kedge_assess::{Name, Waivers as _};
+use kedge_assess::Name;
 use kedge_feeds::dataset::Dataset;
 use kedge_matcher::MatchOptions;
 use kedge_policy::{Evaluation, Policy, PolicyDocument};
@@ -267,7 +267,7 @@ pub(crate) async fn run(session: &Session, mut args: ScanArgs) -> Result<Exit, F
     statements.check_use(session, &mut matches);
     let waivers = ScanWaivers { files: &ignored, args: &args };
     waivers.check_use(session, &content.sbom, &matches);
-    waivers.apply(&content.sbom, &mut matches);
+    waivers.suppress(&content.sbom, &mut matches);
     session.ui.finished("Findings", &counts(&matches));
     let stale = check_age(session, &matches, args.max_db_age);
     let subject = Subject::new(&content, args.source_name.as_ref(), published.as_ref());

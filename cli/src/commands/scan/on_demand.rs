@@ -9,7 +9,6 @@ use crate::exit::Failure;
 use kedge_artifact::advisory::{AdvisorySource, Scope};
 use kedge_artifact::finding::Matches;
 use kedge_artifact::problem::Problem;
-use kedge_assess::Waivers as _;
 use kedge_feeds::SOURCES;
 use kedge_feeds::dataset::Dataset;
 use kedge_feeds::source::GO_ADVISORIES;
@@ -145,7 +144,7 @@ fn needs_more_ratings(query: &Query<'_>, matches: &Matches) -> bool {
     }
 
     let mut matches = matches.clone();
-    ScanWaivers { files: ignored, args }.apply(&content.sbom, &mut matches);
+    ScanWaivers { files: ignored, args }.suppress(&content.sbom, &mut matches);
 
     let passes = |least| matches.findings.iter().all(|finding| finding.severity < least);
     args.fail_on.is_some_and(passes) && matches.findings.iter().any(lacks_rating)

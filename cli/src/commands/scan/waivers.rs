@@ -7,7 +7,7 @@ use kedge_api::kedge::findings::convert::fix_word;
 use kedge_artifact::advisory::FixState;
 use kedge_artifact::finding::{Finding, Matches, Suppressed};
 use kedge_artifact::sbom::Sbom;
-use kedge_assess::Waivers;
+use kedge_assess::{PartlyClosed, Waivers};
 
 #[derive(Clone, Copy)]
 pub(super) struct ScanWaivers<'a> {
@@ -16,7 +16,13 @@ pub(super) struct ScanWaivers<'a> {
 }
 
 impl Waivers for ScanWaivers<'_> {
-    fn apply(&self, sbom: &Sbom, matches: &mut Matches) {
+    fn apply(&self, sbom: &Sbom, matches: &mut Matches, _: &PartlyClosed) {
+        self.suppress(sbom, matches);
+    }
+}
+
+impl ScanWaivers<'_> {
+    pub(super) fn suppress(&self, sbom: &Sbom, matches: &mut Matches) {
         for file in self.files {
             file.apply(sbom, matches);
         }
@@ -31,9 +37,7 @@ impl Waivers for ScanWaivers<'_> {
             }
         }
     }
-}
 
-impl ScanWaivers<'_> {
     /// Warns about the entries of ignore files that match no finding.
     pub(super) fn check_use(&self, session: &Session, sbom: &Sbom, matches: &Matches) {
         for file in self.files {

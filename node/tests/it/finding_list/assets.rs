@@ -27,8 +27,9 @@ async fn report(client: &Client, pods: &[(&str, &[&str])]) {
     let mut containers = Vec::new();
     for (name, digests) in pods {
         containers.extend(digests.iter().map(|digest| {
+            let tag = digest.replace("sha256", "registry.invalid/other");
             json!({"id": format!("{name}-{digest}"), "name": "main", "pod_uid": name,
-                "image_tag": "registry.invalid/other:1", "image_digest": digest})
+                "image_tag": tag, "image_digest": digest})
         }));
     }
     let report = json!({
@@ -182,7 +183,8 @@ async fn a_team_member_sees_only_the_assets_and_workloads_of_the_team() {
     assert_eq!(page["rows"][0]["finding_count"], 1, "{page}");
     assert_eq!(page["clusters"][0]["workload_count"], 1, "{page}");
     let body = page.to_string();
-    assert!(!body.contains("proxy") && !body.contains("other:1"), "{body}");
+    assert!(!body.contains("proxy"), "{body}");
+    assert!(!body.contains(proxy.trim_start_matches("sha256:")), "{body}");
 }
 
 #[tokio::test]

@@ -349,6 +349,8 @@ impl Scenario {
                 &["priority", "severity", "epss", "findings", "name", "due"],
             );
             let limit = 4 + self.random.below(8);
+            // The date of a new finding moves until it is recorded, which may be between two pages.
+            let limit = if sort == "due" { 500 } else { limit };
             for group in ["finding", "vulnerability", "upgrade", "asset", "team"] {
                 let options = format!("group={group}&sort={sort}&limit={limit}");
                 let rows = read_pages(&self.fixture, &findings, &filters, &options).await;
