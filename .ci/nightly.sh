@@ -10,6 +10,7 @@
 #        SEEDS=1000..3000          seeds of the cluster's simulation (docs/decisions/007)
 #        CUTS=100                  power cuts of one node, and as many of all
 #        MINUTES=30                of linearizability under faults
+#        IMAGES=3000               images of the scale benchmark, which needs PostgreSQL
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
@@ -71,6 +72,13 @@ rm -rf "$release"
 part images benchmarks/images/build.sh "$corpus"
 part kill benchmarks/kill.sh "$corpus/oci/app" "${ROUNDS:-200}"
 part sbom benchmarks/sbom.sh "$corpus" 10
+scale() {
+  local kedge
+  # shellcheck source=../benchmarks/lib.sh
+  kedge=$(source benchmarks/lib.sh && release_binary kedge) &&
+    benchmarks/estate_day.py "$(dirname "$kedge")" --images "${IMAGES:-3000}" --memory-cap-mib 2048
+}
+part scale scale
 # Real clusters.
 part powerloss benchmarks/powerloss.sh "${CUTS:-100}"
 part linearizability benchmarks/linearizability.sh "${MINUTES:-30}"

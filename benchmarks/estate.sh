@@ -1,18 +1,19 @@
 #!/usr/bin/env bash
-# Loads a large estate once, and measures all that needs one. Each part writes its result when it ends; one that
-# fails leaves its earlier result, what it has so far goes to RESULT.failed, and the next part begins.
+# Loads the images of the scale benchmark (estate_day.py) once, and measures searches and maintenance tasks.
+# Each part writes its result when it ends. A part that fails keeps its earlier result and writes its output to
+# RESULT.failed, and the next part begins.
 #
 #   builds       what the 100th build of one application adds on disk, on a node of its own    results/estate.md
 #   console      time and bytes of each page, when 10,000 images are in                        results/console.md
 #   preview      the preview of one changed rule, when 20,000 are in                           results/preview.md
 #   postgres     the same rows in PostgreSQL, to ask beside the node
 #   questions    start after kill -9, and questions about all images                           results/estate.md
-#   findings     grouped findings beside PostgreSQL, and a bulk decision                       results/findings.md
-#   advisories   how fast new advisories reach the verdicts                                    results/estate.md
+#   decisions    time until the counts show a bulk decision                                    results/estate.md
+#   policy       time until a policy change has reached all verdicts                           results/estate.md
 #   index        how fast a deleted index comes back                                           results/estate.md
 #   care         backup, restore, new nodes, rolling upgrade; needs room for 4 copies          results/estate-care.md
 #
-# usage: estate.sh [IMAGES]   100000; with a kept folder that has images, those
+# usage: estate.sh [IMAGES]   30000; with a kept folder that has images, those
 # env:   KEDGE, KEDGECTL      use these binaries instead of building release ones
 #        WITHOUT="a b"        leave these parts out
 #        KEEP=DIR             work there and keep it. Images that it has are not loaded again, and console and
@@ -30,7 +31,7 @@ source "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 rounds=${ROUNDS:-200}
 need curl jq python3
 for name in ${WITHOUT:-}; do
-  [[ $name =~ ^(builds|console|preview|postgres|questions|findings|advisories|index|care)$ ]] || die "there is no part $name"
+  [[ $name =~ ^(builds|console|preview|postgres|questions|decisions|policy|index|care)$ ]] || die "there is no part $name"
 done
 [ -n "${KEDGE:-}" ] || KEDGE=$(release_binary kedge)
 [ -n "${KEDGECTL:-}" ] || KEDGECTL=$(dirname "$KEDGE")/kedgectl
@@ -41,9 +42,7 @@ for place in /usr/lib/postgresql/*/bin; do PATH=$PATH:$place; done
 work=$(realpath -m "${KEEP:-$(mktemp -d)}")
 mkdir -p "$work"
 [ -e "$work/port" ] || [ -z "$(ls -A "$work")" ] || die "$work is neither empty nor kept by this script"
-chmod 711 "$work" # PostgreSQL runs as a user of its own when this is root
 data=$work/data
-database=$work/postgres
 results=$benchmarks/results
 node_pid=
 registry_pid=
@@ -51,7 +50,6 @@ failed=()
 cleanup() {
   [ -z "$node_pid" ] || stop_process "$node_pid" TERM
   [ -z "$registry_pid" ] || stop_process "$registry_pid" TERM
-  stop_postgres
   [ -n "${KEEP:-}" ] || rm -rf "$work"
 }
 
@@ -68,27 +66,15 @@ stop() { # SIGNAL
   node_pid=
 }
 
-as_postgres() { # PostgreSQL refuses to run as root
-  if [ "$(id -u)" = 0 ]; then (cd / && runuser -u postgres -- "$@"); else "$@"; fi
-}
-start_postgres() {
-  as_postgres pg_ctl -D "$database/data" -s -w -l "$database/log" -o "-c listen_addresses= \
-    -c unix_socket_directories=$database -c shared_buffers=1GB -c maintenance_work_mem=1GB \
-    -c max_wal_size=8GB -c random_page_cost=1.1 -c jit=off" start >/dev/null
-}
-stop_postgres() {
-  [ ! -f "$database/data/postmaster.pid" ] || as_postgres pg_ctl -D "$database/data" -s -w -t 600 -m fast stop || true
-}
-
 # results/estate.md, of the pieces that there are.
 write_estate() {
   {
     heading "Questions about all images"
-    echo "$(loaded) images of 300 packages, one node, pages of 100 through the REST API. PostgreSQL is asked directly,"
+    echo "$(loaded) images with about 350 findings each, one node, pages of 100 through the REST API. PostgreSQL is asked directly,"
     printf 'over a socket, by prepared statements.\n\n'
     [ ! -e "$work/pieces/asked" ] || { cat "$work/pieces/asked" && echo; }
     printf '| | |\n|---|---|\n'
-    for piece in load postgres questions index advisories builds; do
+    for piece in load questions policy decisions index builds; do
       [ ! -e "$work/pieces/$piece" ] || cat "$work/pieces/$piece"
     done
   } >"$results/estate.md"
@@ -130,47 +116,18 @@ measure_load() {
 log $(size_mib "$data/log"), blobs $(size_mib "$data/blobs"), cache $(size_mib "$data/cache") of which index \
 $(size_mib "$data/cache/estate") |"
 }
-has_postgres() { [ "$(cat "$work/postgres-rows" 2>/dev/null)" = "$(loaded)" ]; }
-measure_postgres() {
-  if ! has_postgres; then
-    rm -rf "$database" && mkdir "$database"
-    [ "$(id -u)" != 0 ] || chown postgres "$database"
-    as_postgres initdb -D "$database/data" -U estate -A trust >/dev/null
-    start_postgres
-    estate postgres "$database" "$(loaded)"
-    stop_postgres
-    loaded >"$work/postgres-rows"
-  fi
-  echo "| PostgreSQL on disk | $(postgres --version), $(size_mib "$database/data/base") MiB |"
-}
 measure_questions() {
-  local whole_s idle_mib socket=()
+  local whole_s idle_mib baseline=()
   whole_s=$(estate whole "$node_url" "$began")
   idle_mib=$(status VmRSS)
-  if is_wanted postgres && has_postgres && start_postgres; then socket=("$database"); fi
-  estate ask "$node_url" "$rounds" "${socket[@]}" | tee "$work/asked" >&2
+  if is_wanted postgres && command -v initdb >/dev/null; then baseline=(postgres); else log "skipping PostgreSQL"; fi
+  estate ask "$node_url" "$rounds" "${baseline[@]}" | tee "$work/asked" >&2
   mv "$work/asked" "$work/pieces/asked"
   echo "| memory after a start, highest while asked | $idle_mib MiB, $(status VmHWM) MiB |"
   echo "| after \`kill -9\`: ready, whole index | $ready_s s, $whole_s s |"
 }
-measure_findings() {
-  local socket=()
-  heading "The findings list"
-  if is_wanted postgres && has_postgres && start_postgres; then socket=("$database"); fi
-  python3 "$benchmarks/estate_findings.py" "$node_url" "$rounds" "${socket[@]}"
-  echo "| Peak memory of the node since it started | $(status VmHWM) MiB |"
-}
-measure_advisories() {
-  local took
-  touch "$work/feeds-changed"
-  took=$(estate change "$node_url" "$work/feeds" epss)
-  echo "| every EPSS score changed: time until all verdicts are current, verdicts written | $took |"
-  took=$(estate change "$node_url" "$work/feeds" one)
-  echo "| one advisory changed: until all verdicts are new, images judged again | $took |"
-  took=$(estate change "$node_url" "$work/feeds" all)
-  echo "| every advisory changed: the same | $took |"
-  estate policy "$node_url"
-}
+measure_decisions() { estate decisions "$node_url"; }
+measure_policy() { estate policy "$node_url"; }
 measure_index() { estate rebuild "$node_url" "$began"; }
 measure_care() {
   rm -rf "$work/care" && mkdir "$work/care"
@@ -185,7 +142,7 @@ load_until() {
   left=$(awk -v most="${SECONDS_MAX:-600}" '{ most -= $3 } END { print int(most) }' "$work/batches")
   if [ "$(loaded)" -ge "$goal" ] || [ "$left" -le 0 ] || [[ " ${failed[*]} " == *" loading "* ]]; then return; fi
   log "adding images up to $goal"
-  rm -f "$work"/pieces/{load,asked,postgres,questions,index,advisories} # they are of fewer images
+  rm -f "$work"/pieces/{load,asked,questions,decisions,policy,index} # they are of fewer images
   NODE_PID=$node_pid REGISTRY_PID=$registry_pid BATCH=$((most < 10000 ? (most + 9) / 10 : 1000)) \
     estate load "$node_url" "$port" "$goal" "$left" "$(loaded)" | tee -a "$work/batches" >&2 || failed+=(loading)
 }
@@ -198,7 +155,7 @@ mkdir -p "$work/pieces" "$results"
 touch "$work/batches"
 port=$(<"$work/port")
 most=${1:-$(loaded)}
-[ "$most" -gt 0 ] || most=100000
+[ "$most" -gt 0 ] || most=30000
 KEDGE_ADMIN_PASSWORD=$(<"$work/password")
 KEDGE_PEER_LISTEN=127.0.0.1:$(free_port) # another node may run on this machine
 export KEDGE_ADMIN_PASSWORD KEDGE_PEER_LISTEN KEDGE_FEEDS_MIRROR=$work/feeds
@@ -222,11 +179,6 @@ part builds "$work/pieces/builds"
 
 start
 estate prepare "$node_url" "$port"
-if [ -e "$work/feeds-changed" ] && { is_wanted questions || is_wanted advisories; }; then
-  log "taking back the advisories that an earlier run changed"
-  estate change "$node_url" "$work/feeds" >/dev/null
-  rm "$work/feeds-changed"
-fi
 load_until 10000
 [ "$(loaded)" -gt 0 ] || die "no image was loaded"
 part console "$results/console.md"
@@ -235,19 +187,15 @@ part preview "$results/preview.md"
 load_until "$most"
 [ -e "$work/pieces/load" ] || part load "$work/pieces/load"
 
-if command -v postgres >/dev/null; then part postgres "$work/pieces/postgres"; else log "there is no PostgreSQL"; fi
-stop_postgres
 if is_wanted questions; then
   stop KILL
   began=$(now)
   start
   ready_s=$(calc "$(now) - $began")
   part questions "$work/pieces/questions"
-  stop_postgres
 fi
-part findings "$results/findings.md"
-stop_postgres
-part advisories "$work/pieces/advisories"
+part policy "$work/pieces/policy"
+part decisions "$work/pieces/decisions"
 if is_wanted index; then
   stop TERM
   rm -rf "$data/cache/estate"

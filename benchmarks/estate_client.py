@@ -1,6 +1,7 @@
-"""What the parts of estate.py share: a client, nodes of their own, and waiting that costs little."""
+"""The API client and the node processes of the estate benchmarks."""
 
 import base64
+import concurrent.futures
 import http.client
 import json
 import os
@@ -13,24 +14,35 @@ import urllib.parse
 from collections.abc import Callable
 from typing import Any
 
+from estate_packages import repository
+
 # No step takes longer, also not with 100,000 images.
 WAIT_MAX_S = 3600
+# Concurrent requests that add images, so that they share the syncs of the log.
+ADDERS = 8
+FINDINGS = "/kedge/v1/findings"
 
 
-def wait_until(what: str, is_met: Callable[[], object]) -> None:
+def wait_until(what: str, is_met: Callable[[], object], timeout_s: float = WAIT_MAX_S) -> None:
     """Rests twenty times as long as an answer took, up to a second: asking must not slow what it waits for."""
-    deadline = time.monotonic() + WAIT_MAX_S
+    deadline = time.monotonic() + timeout_s
     while (began := time.monotonic()) < deadline:
         if is_met():
             return
         time.sleep(min(max((time.monotonic() - began) * 20, 0.1), 1))
-    raise SystemExit(f"not within {WAIT_MAX_S} s: {what}")
+    raise SystemExit(f"not within {timeout_s} s: {what}")
 
 
 def percentiles(times: list[float]) -> tuple[float, float, float]:
     """The first, p50 and p99."""
     ordered = sorted(times)
     return times[0], ordered[len(ordered) // 2], ordered[min(len(ordered) - 1, len(ordered) * 99 // 100)]
+
+
+def cpu_seconds(pid: int | str) -> float:
+    """Returns the CPU time of a process, including its children that have exited."""
+    stat = pathlib.Path(f"/proc/{pid}/stat").read_text().rsplit(") ", 1)[1].split()
+    return sum(map(int, stat[11:15])) / os.sysconf("SC_CLK_TCK")
 
 
 def kedgectl(url: str, *arguments: str) -> list[str]:
@@ -95,27 +107,13 @@ class Client:
             self.call("POST", "/v2/registries?validate=false", registry)
 
     def add(self, port: int, number: int, build: int = 1) -> None:
-        pull = {"pull_string": f"127.0.0.1:{port}/app/{number:06}:{build}"}
+        pull = {"pull_string": f"127.0.0.1:{port}/{repository(number)}:{build}"}
         self.call("POST", "/v2/images", {"source": {"tag": pull}})
 
-    def judged(self) -> int:
+    def evaluation_count(self) -> int:
         """Verdicts that the node reached since it started."""
         counts = re.findall(r"^kedge_policy_evaluations_total.* (\d+)$", self.call("GET", "/metrics").decode(), re.M)
         return sum(map(int, counts))
-
-    def wait_for_verdicts(self) -> None:
-        """The reconciler needs the complete findings table. A run ends when it finds no outdated verdict."""
-        def runs() -> int:
-            pattern = r'^kedge_task_duration_seconds_count.*"reconcile_verdicts".* (\d+)$'
-            return sum(map(int, re.findall(pattern, self.call("GET", "/metrics").decode(), re.M)))
-
-        def is_current() -> bool:
-            return not any(row["verdict_outdated"] for row in self.get("/kedge/v1/assets?limit=500")["rows"])
-
-        wait_until("all findings are listed", lambda: self.get("/kedge/v1/findings?limit=0")["coverage"]["pending"] == 0)
-        wait_until("a sample of verdicts is current", is_current)
-        before = runs()
-        wait_until("the reconciler has finished", lambda: runs() > before)
 
     def newest_job(self) -> int:
         return max((int(job["id"]) for job in self.get("/kedge/v1/jobs?limit=1")["jobs"]), default=0)
@@ -139,6 +137,20 @@ class Client:
         return seen is not None and 0 < seen["images"] == seen["indexed"]
 
 
+def add_images(url: str, port: int, numbers: range) -> None:
+    """Adds images from the registry on `port`, and waits until their jobs have ended."""
+    clients = [Client(url) for _ in range(ADDERS)]
+    since = clients[0].newest_job()
+
+    def add_share(index: int) -> None:
+        for number in numbers[index::ADDERS]:
+            clients[index].add(port, number)
+
+    with concurrent.futures.ThreadPoolExecutor(ADDERS) as pool:
+        list(pool.map(add_share, range(ADDERS)))
+    wait_until("the images are analyzed and evaluated", lambda: clients[0].is_idle(since))
+
+
 def free_address() -> str:
     """Below the ports that the kernel gives to connections, so that it is still free after a restart."""
     for port in range(20_000 + int.from_bytes(os.urandom(2)) % 10_000, 32_000):
@@ -154,9 +166,10 @@ def free_address() -> str:
 class Node:
     """A process with a data folder, which keeps its addresses when it is started again."""
 
-    def __init__(self, data: pathlib.Path, log: pathlib.Path) -> None:
+    def __init__(self, data: pathlib.Path, log: pathlib.Path, port: int | None = None) -> None:
+        """Listens on `port` and the next port, or else on free ports."""
         self.data, self.log = data, log
-        self.listen, self.peer = free_address(), free_address()
+        self.listen, self.peer = (f"127.0.0.1:{port + offset}" if port else free_address() for offset in (0, 1))
         self.url = f"http://{self.listen}"
         self.process: subprocess.Popen[bytes] | None = None
 
@@ -166,12 +179,20 @@ class Node:
             call = [program or os.environ["KEDGE"], *command, *places]
             self.process = subprocess.Popen(call, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
 
+    def check_running(self) -> None:
+        if self.process is None or self.process.poll() is not None:
+            raise SystemExit(f"the node exited:\n{self.log.read_text()[-2000:]}")
+
+    def pid(self) -> int:
+        self.check_running()
+        assert self.process
+        return self.process.pid
+
     def wait_ready(self) -> None:
         client = Client(self.url)
 
         def is_ready() -> bool:
-            if self.process is None or self.process.poll() is not None:
-                raise SystemExit(f"the node ended:\n{self.log.read_text()[-2000:]}")
+            self.check_running()
             return client.once("GET", "/readyz")[0] == 200
 
         wait_until("the node is ready", is_ready)
@@ -179,6 +200,12 @@ class Node:
     def start(self, program: str | None = None) -> None:
         self.launch("up", program=program)
         self.wait_ready()
+
+    def kill(self) -> None:
+        if self.process is not None:
+            self.process.kill()
+            self.process.wait()
+            self.process = None
 
     def stop(self) -> None:
         if self.process is not None:

@@ -9,6 +9,7 @@ import re
 import subprocess
 import time
 
+from estate_advisories import Advisories
 from estate_client import Client, Node, kedgectl, login, percentiles, wait_until
 
 # A slow page is asked less often, but at least ten times.
@@ -53,7 +54,7 @@ def pages(client: Client, digests: list[str]) -> dict[str, list[str]]:
     policies = links(client, "/console/policies", r"/console/policies/[0-9a-f-]{36}")
     found["/console/policies/ID"] = policies
     found["/console/policies/ID/versions"] = [f"{policy}/versions" for policy in policies]
-    found["/console/vulnerabilities/ID"] = [f"/console/vulnerabilities/CVE-2030-{n * 10:04}" for n in range(90)]
+    found["/console/vulnerabilities/ID"] = [f"/console/vulnerabilities/{name}" for name in Advisories().module_ids(90)]
     found["/console/vulnerabilities?exploited=yes"] = ["/console/vulnerabilities?exploited=yes"]
     found["/console/packages?q=NAME"] = [f"/console/packages?q=part-{n:04}" for n in range(900)]
     found["/console/assets?text=TEXT"] = [f"/console/assets?text={n:03}" for n in range(1000)]
@@ -66,7 +67,7 @@ def console(url: str, rounds: int) -> None:
     wait_until("the index is whole", api.is_whole)
     digests = [image["image_digest"] for image in api.get("/kedge/v1/images?limit=1000")["images"]]
     assets = sum(len(client.call("GET", asset)) for asset in links(client, "/console/", "/console/assets/.*"))
-    print(f"{api.total():,} images of 300 packages, one node. One client with a session asks over loopback; the time")
+    print(f"{api.total():,} images with about 350 findings each, one node. One client with a session asks over loopback; the time")
     print("runs until the last byte. Pages of one thing show another each time. Bytes are those of the largest body,")
     print(f"with gzip; a first visit adds {assets / 1000:.1f} KB of style, script and icon.\n")
     print("| page | asked | p50 | p99 | bytes | first visit |\n|---|---|---|---|---|---|")
@@ -91,7 +92,7 @@ def preview(url: str) -> None:
     active = next(policy for policy in client.get("/v2/policies?detail=true") if policy["active"])["policy"]
     rules = next(own for own in active["rule_sets"] if own.get("artifact_type", "image") == "image")["rules"]
     next(rule for rule in rules if rule["trigger"] == "package" and rule["action"].upper() == "STOP")["action"] = "WARN"
-    print(f"{client.total():,} images of 300 packages, one node. `kedgectl policy preview` of the default policy, in which")
+    print(f"{client.total():,} images with about 350 findings each, one node. `kedgectl policy preview` of the default policy, in which")
     print("the rule that stops images with high or critical vulnerabilities only warns. A preview that runs out of time")
     print("keeps what it has read, so it is repeated until three in all have looked at every image.\n")
     print("| run | seconds | since the first began | images looked at | other verdict |\n|---|---|---|---|---|")
@@ -139,7 +140,7 @@ def builds(port: int, folder: pathlib.Path) -> None:
     finally:
         node.stop()
     print("What a build of one application adds to a node that has the builds before it. Each has another program in the")
-    print("layer of its 200 packages, and every tenth updates a package. State, log and the index in the cache grow in")
+    print("layer of its 30 npm modules, and every tenth updates a package. State, log and the index in the cache grow in")
     print("steps: for them only the mean says something.\n")
     print(f"| build | {' | '.join(FOLDERS)} | all | all, in blocks of the disk |\n|---|---|---|---|---|---|---|")
     rows = [("1", 0, 1), ("2", 1, 2), ("99", 98, 99), ("100, with an update", 99, 100), ("mean of 51 to 100", 50, 100)]

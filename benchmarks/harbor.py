@@ -33,25 +33,18 @@ import time
 from collections.abc import Callable
 from typing import Any
 
+import estate_feeds
 import estate_images
+import estate_packages
+from estate_advisories import Advisories
 from harbor_stack import ADMIN, CORE, INDEX, MANIFEST, PASSWORD, REGISTRY
 from harbor_stack import Balancer, Harbor, Node, Repository, ask, call, url, wait_until
 
 NEW, CROWD, KNOWN = (int(os.environ.get(*it)) for it in [("NEW", 62), ("CROWD", 100), ("KNOWN", 1000)])
 HERE = pathlib.Path(__file__).parent
-VULNERABLE = 45
+ADVISORIES = Advisories()
 KILLS, SCANS_OF_A_KILL = 4, 10
 REPORT = "application/vnd.security.vulnerability.report; version=1.1"
-
-
-def feeds(folder: pathlib.Path) -> None:
-    """Medium flaws in the base that all images share, critical ones in some of their own packages."""
-    subprocess.run([sys.executable, HERE / "estate.py", "feeds", folder], check=True)
-    release = {"status": "open", "urgency": "medium", "repositories": {"bookworm": "1.0-1"}}
-    flaw = {"description": "made for a benchmark " * 8, "releases": {"bookworm": release}}
-    path = folder / "security-tracker.debian.org/tracker/data/json"
-    path.parent.mkdir(parents=True)
-    path.write_text(json.dumps({f"base-{n}": {f"CVE-2031-{1000 + n}": flaw} for n in range(VULNERABLE)}))
 
 
 @dataclasses.dataclass
@@ -79,7 +72,7 @@ class Run:
         self.lines: list[str] = []
         self.is_good = True
         self.image_count = 0
-        feeds(folder / "mirror")
+        estate_feeds.write(folder / "mirror", ADVISORIES)
         self.harbor = Harbor(stack, pathlib.Path(harbor), folder)
         self.harbor.start_workers(10)
         self.robot = self.harbor.robot()
@@ -180,11 +173,11 @@ class Run:
 
 def finding_count(number: int) -> int:
     """By what the image and the feeds were made of."""
-    return VULNERABLE + len(flawed(number))
+    return len(ADVISORIES.findings_of(number))
 
 
-def flawed(number: int) -> set[int]:
-    return {part for part, code in estate_images.packages(number) if part % 10 == 0 and code < 7}
+def vulnerabilities(number: int, severity: str | None = None) -> set[str]:
+    return {advisory.id for advisory, _ in ADVISORIES.findings_of(number) if severity in (None, advisory.severity)}
 
 
 def measure_cycle(run: Run) -> None:
@@ -198,7 +191,7 @@ def measure_cycle(run: Run) -> None:
     overview = run.harbor.api("GET", f"{repository.artifacts}/{number}?with_sbom_overview=true").json()
     sbom = run.harbor.api("GET", f"{repository.artifacts}/{overview['sbom_overview']['sbom_digest']}/additions/sbom").json()
     seen = f"{scans.outcome()} in {scans.seconds:.1f} s; Harbor keeps {sbom['spdxVersion']} with {len(sbom['packages'])} packages"
-    run.row("SBOM", seen, len(sbom["packages"]) >= estate_images.BASE_PACKAGES + len(estate_images.packages(number)))
+    run.row("SBOM", seen, len(sbom["packages"]) >= len(estate_packages.packages(number)))
 
 
 def measure_index(run: Run) -> None:
@@ -320,10 +313,11 @@ def measure_kill(run: Run) -> None:
 
 
 def measure_policy(run: Run) -> None:
-    """Both images have findings that their advisories call critical. The policy stops for one of them."""
-    node, (stopped, allowed) = run.new_node('[app.harbor]\nseverities = "policy"\n'), run.numbers(2)
+    """The policy stops one of two images, regardless of the severities in their advisories."""
+    node = run.new_node('[app.harbor]\nseverities = "policy"\n')
+    allowed, stopped = sorted(run.numbers(2), key=lambda number: len(vulnerabilities(number)))
     repository = run.project("policy", node, node.port, prevent_vul="true", severity="critical")
-    denied = [{"name": "vulnerability_ids", "value": f"CVE-2030-{min(flawed(stopped) - flawed(allowed)):04}"}]
+    denied = [{"name": "vulnerability_ids", "value": min(vulnerabilities(stopped) - vulnerabilities(allowed))}]
     rule = {"id": "1", "gate": "vulnerabilities", "trigger": "denylist", "action": "STOP", "params": denied}
     mapping = {"id": "all", "name": "all", "registry": "*", "repository": "*", "image": {"type": "tag", "value": "*"}}
     policy = {"id": "one", "name": "one", "version": "2", "allowlists": [], "allowlisted_images": [], "denylisted_images": []}
@@ -338,7 +332,7 @@ def measure_policy(run: Run) -> None:
     for number, what, status in [(stopped, "stops", 412), (allowed, "allows", 200)]:
         critical = [it["id"] for it in run.findings(repository, number) if it["severity"] == "Critical"]
         answer = repository.pull(number)
-        seen = f"critical by the advisories {len(flawed(number))}, in Harbor {len(critical)}; a pull is answered {answer.status}"
+        seen = f"critical by the advisories {len(vulnerabilities(number, 'critical'))}, in Harbor {len(critical)}; a pull is answered {answer.status}"
         run.row(f"an image that the policy {what}", seen, answer.status == status and bool(critical) == (status == 412))
     node.kill()
 
@@ -355,8 +349,7 @@ def head(run: Run) -> str:
 
 Made by `benchmarks/harbor.py` on {datetime.date.today()}: {os.cpu_count()} cores, {processor[0]}.
 Harbor {version} (core, job service, registry, Redis, PostgreSQL without `fsync`) shares them with the nodes.
-Harbor is driven through its API, without its web pages. The images are small: a shared layer with 100 Debian
-packages, and one of their own with some 200 Python packages.
+Harbor is driven through its API, without its web pages. The images are small, and have about 350 findings each.
 {about.read_text() if about.exists() else ""}"""
 
 

@@ -12,7 +12,6 @@ import asyncio
 import base64
 import collections
 import ctypes
-import gzip
 import json
 import mmap
 import os
@@ -28,8 +27,11 @@ import time
 from collections.abc import Callable
 
 import estate
+import estate_feeds
+from estate_advisories import Advisories
 from estate_client import Client, Node, free_address, wait_until
-from estate_images import NAMES, VERSIONS, Connection, version
+from estate_packages import MODULE_RELEASES, NPM_MODULES, npm_module
+from estate_registry import Connection
 
 HERE = pathlib.Path(__file__).parent
 FOLDERS = ("blobs", "state", "snapshots", "log", "cache/estate", "cache")
@@ -54,10 +56,10 @@ class Registry(Connection):
 
     rebuilds: collections.Counter[int] = collections.Counter()
 
-    def answer(self, method: str, path: str) -> None:
-        if found := re.fullmatch(r"(/v2/app/(\d+)/manifests/)1", path):
+    def respond(self, method: str, path: str) -> None:
+        if found := re.fullmatch(r"(/v2/team-\d+/app-(\d+)/manifests/)1", path):
             path = f"{found[1]}{1 + self.rebuilds[int(found[2])]}"
-        super().answer(method, path)
+        super().respond(method, path)
 
 
 def start_registry(tags: int) -> int:
@@ -130,22 +132,14 @@ class Clock:
         raise SystemExit("the guarded time did not catch up, so nothing was deleted by age")
 
 
-def update_feeds(mirror: pathlib.Path, day: int, scores: int, now: float) -> None:
-    draw, stamp = random.Random(day), timestamp(now)
-    files = sorted(mirror.glob("osv-*/PyPI/PYSEC-*.json"))
-    for index, path in enumerate(draw.sample(files, NEW_ADVISORIES + CHANGED_ADVISORIES)):
-        record = json.loads(path.read_text())
-        affected = record["affected"][0]
-        affected["ranges"][0]["events"][1]["fixed"] = version(draw.randrange(1, VERSIONS))
-        if index < NEW_ADVISORIES:
-            number = NAMES + day * NEW_ADVISORIES + index
-            record |= {"id": f"PYSEC-2030-{number}", "aliases": [f"CVE-2030-{number}"], "published": stamp}
-            affected["package"]["name"] = f"part-{draw.randrange(NAMES):04}"
-        path.with_stem(record["id"]).write_text(json.dumps(record | {"modified": stamp}))
-    values = [f"{step / 100 + day / 100_000:.5f}" for step in range(97)]
-    rows = "".join(f"CVE-2030-{n:04},{values[n % 97]},{values[n % 97]}\n" for n in range(scores))
-    text = f"#model_version:v1,score_date:{stamp}\ncve,epss,percentile\n{rows}"
-    next(mirror.glob("epss.*/*.csv.gz")).write_bytes(gzip.compress(text.encode(), 1))
+def update_advisories(advisories: Advisories, day: int, now: float) -> None:
+    draw = random.Random(day)
+    changed = draw.sample([it for it in advisories.all if it.ecosystem == "npm"], CHANGED_ADVISORIES)
+    new = [advisories.add("npm", npm_module(draw.randrange(NPM_MODULES)), None, "critical") for _ in range(NEW_ADVISORIES)]
+
+    for advisory in changed + new:
+        advisory.fixed, advisory.modified = draw.randrange(1, MODULE_RELEASES), timestamp(now)
+    advisories.score_shift = day / 100_000
 
 
 def table_row(*cells: object) -> str:
@@ -182,6 +176,7 @@ def keyspaces(kedge: str, node: Node) -> list[str]:
 
 
 def simulate(args: argparse.Namespace, node: Node, clock: Clock, mirror: pathlib.Path) -> list[str]:
+    advisories = Advisories()
     client, port, began = clock.client, start_registry(args.tags), time.monotonic()
     lines = table("Day", "Images", *FOLDERS, "All", "Blob files", "All files", "Heap MB", "RSS MB", "Elapsed s")
 
@@ -195,7 +190,8 @@ def simulate(args: argparse.Namespace, node: Node, clock: Clock, mirror: pathlib
 
     def run_day(day: int) -> None:
         since = client.newest_job()
-        update_feeds(mirror, day, args.scores, clock.now())
+        update_advisories(advisories, day, clock.now())
+        estate_feeds.write(mirror, advisories, args.scores)
         client.sync_feeds()
         for number in random.Random(day).sample(range(args.tags), args.rebuilds):
             Registry.rebuilds[number] += 1
@@ -252,8 +248,7 @@ def main() -> None:
         os.environ.update(KEDGE_ADMIN_PASSWORD=secrets.token_urlsafe(), KEDGE_FEEDS_MIRROR=str(mirror))
         # A jump of the clock would make a running registry check time out.
         config.write_text("[work]\nfeeds.interval_hours = 0\nregistries.check_logins = false\n")
-        estate.feeds(mirror, "")
-        update_feeds(mirror, 0, args.scores, time.time())
+        estate_feeds.write(mirror, Advisories(), args.scores)
         node = Node(work / "data", work / "node.log")
         clock = Clock(work, Client(node.url))
         try:
