@@ -250,7 +250,12 @@ class Day:
 
     def damage_cache(self) -> None:
         self.stop()
-        self.record("Damaged cache: files", len(recovery.damage_cache(self.node)))
+        damaged = recovery.damage_cache(self.node, self.options.damage_above_kb)
+        # The stored findings table is among the entries. Its files are compressed, and small with few images.
+        index_count = sum(path.is_relative_to(self.node.data / "cache/estate") for path in damaged)
+        self.record("Damaged cache: files of the image index", index_count)
+        self.record("Damaged cache: other entries", len(damaged) - index_count)
+
         result = measure_start(self.node, Expectation(self.image_count, None), self.kedge)
         self.record("Damaged cache: list current", result.list_s, "s")
         self.verify("Damaged cache")
@@ -310,6 +315,7 @@ def parse_options() -> argparse.Namespace:
     add("--port", type=int, default=25_300, help="first of three ports on loopback (default: 25300)")
     add("--rounds", type=int, default=20, help="repetitions of each query (default: 20)")
     add("--memory-cap-mib", type=int, help="fail if the peak RSS of the node, without its analyzer processes, exceeds this")
+    add("--damage-above-kb", type=int, default=100, help="damage the cache files above this size (default: 100)")
     add("--without-postgres", action="store_true", help="skip the comparison with PostgreSQL")
     add("--without-faults", action="store_true", help="skip the kill and the damaged cache")
     options = parser.parse_args()

@@ -9,7 +9,6 @@ from typing import Any
 
 from estate_client import FINDINGS, WAIT_MAX_S, Client, Node
 
-DAMAGED_FILE_BYTES_MIN = 100_000
 DAMAGE_BYTES = 64
 # Dates are left out: a node estimates them until it has recorded them.
 COMPARED_FIELDS = "vulnerability finding_count findings states asset_count running_asset_count package_count teams".split()
@@ -38,10 +37,10 @@ def kill_during_update(node: Node) -> None:
         raise SystemExit(f"the feed sync failed with status {status}: {body[:300]!r}")
 
 
-def damage_cache(node: Node) -> list[pathlib.Path]:
+def damage_cache(node: Node, larger_than_kb: int) -> list[pathlib.Path]:
     """Inverts bytes in the middle of each large cache file of a stopped node, and returns these files."""
     files = (path for path in (node.data / "cache").rglob("*") if path.is_file())
-    damaged = [path for path in files if path.stat().st_size > DAMAGED_FILE_BYTES_MIN]
+    damaged = [path for path in files if path.stat().st_size > larger_than_kb * 1000]
 
     for path in damaged:
         with path.open("r+b") as file:
