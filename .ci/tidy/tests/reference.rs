@@ -91,8 +91,7 @@ fn metric(file: &str, statement: &str, last_help: &str) -> Option<String> {
 #[test]
 fn the_metrics_in_the_manual_are_current() {
     let mut rows = BTreeSet::new();
-    for Source { text, .. } in sources().iter().filter(|it| it.text.contains("registry.register("))
-    {
+    for Source { text, .. } in sources().iter().filter(|it| it.text.contains("registry.register")) {
         let mut help = "";
         for statement in text.split(";\n") {
             help = between(statement, "let help = \"", "\"").unwrap_or(help);

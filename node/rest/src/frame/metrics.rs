@@ -1,9 +1,11 @@
 //! Request metrics, and the gauges that are read on each scrape.
 
 mod cluster;
+mod memory;
 mod warnings;
 
 use self::cluster::Cluster;
+use self::memory::Memory;
 use self::warnings::Warnings;
 use kedge_app::Context;
 use kedge_app::system::status;
@@ -68,6 +70,7 @@ struct Inner {
     feed_failures: Family<FeedLabels, Gauge>,
     blob_bytes: Gauge,
     cluster: Cluster,
+    memory: Memory,
     warnings: Warnings,
 }
 
@@ -112,6 +115,7 @@ impl Metrics {
         let build = Info::new([("version", env!("CARGO_PKG_VERSION"))]);
         registry.register("build", "Build information", build);
         let cluster = Cluster::new(&mut registry);
+        let memory = Memory::new(&mut registry);
         let warnings = Warnings::new(&mut registry);
         let inner = Inner {
             registry,
@@ -123,6 +127,7 @@ impl Metrics {
             feed_failures,
             blob_bytes,
             cluster,
+            memory,
             warnings,
         };
         Self { inner: Arc::new(inner) }
@@ -144,6 +149,7 @@ impl Metrics {
     /// Returns all metrics as OpenMetrics text. A gauge that cannot be read keeps its value.
     pub(crate) async fn scrape(&self, app: &Context) -> String {
         self.inner.cluster.read(app);
+        self.inner.memory.read();
         self.inner.warnings.read(app).await;
         match status::statistics(app).await {
             Ok(statistics) => self.read(app, &statistics),
