@@ -18,15 +18,29 @@ pub(super) const TASK: Task<Services> = Task {
     run: |services| Box::pin(collect(services)),
 };
 
-/// Blobs are removed only when the local state includes every acknowledged write, so all existing
-/// references are known. Recent blobs are exempt, because the rows that reference them may not be
-/// committed yet.
 async fn collect(services: Arc<Services>) -> Result<u64, Fault> {
     let shared = &services.shared;
     keep_generation(shared).await;
-    let references: Arc<dyn References> = Arc::new(shared.handle.clone());
+    let collected = collect_blobs(shared).await;
+
+    let cache = shared.cache.clone();
+    // Walking the cache directory blocks.
+    let shrunk = blocking(move || Ok(cache.shrink())).await?;
+    shrunk.map_err(|error| Fault::transient("cache_unreadable", 500, error.to_string()))?;
+    Ok(collected)
+}
+
+/// Blobs are removed only when the local state includes every acknowledged write, so all existing
+/// references are known. Recent blobs are exempt, because the rows that reference them may not be
+/// committed yet.
+async fn collect_blobs(shared: &Shared) -> u64 {
     let blobs = shared.handle.peer_blobs();
-    let collected = match blobs.collect_unreferenced(&references, COLLECT_AGE_MIN).await {
+    if !blobs.is_collection_due(COLLECT_INTERVAL) {
+        return 0;
+    }
+
+    let references: Arc<dyn References> = Arc::new(shared.handle.clone());
+    match blobs.collect_unreferenced(&references, COLLECT_AGE_MIN).await {
         Ok(count) => {
             shared.metrics.blobs_collected(count);
             if count > 0 {
@@ -39,12 +53,7 @@ async fn collect(services: Arc<Services>) -> Result<u64, Fault> {
             tracing::debug!(%error, "skipping blob collection");
             0
         }
-    };
-    let cache = shared.cache.clone();
-    // Walking the cache directory blocks.
-    let shrunk = blocking(move || Ok(cache.shrink())).await?;
-    shrunk.map_err(|error| Fault::transient("cache_unreadable", 500, error.to_string()))?;
-    Ok(collected)
+    }
 }
 
 /// Marks the active generation as used, because every node uses it for matching and for building

@@ -93,7 +93,14 @@ pub const CHECKED_FOR: Duration = Duration::from_secs(600);
 /// Capacity of the cache of recently verified blobs.
 pub const CHECKED_MAX: usize = 1_024;
 
-/// Interval between repair rounds when no blob is missing.
+/// A scan of the state reads every row that references a blob. For each this many referenced blobs,
+/// the interval between scans grows by its initial length.
+pub const SCAN_BLOBS_PER_INTERVAL: u64 = 50_000;
+
+/// The largest factor by which the interval between scans grows.
+pub const SCAN_INTERVAL_FACTOR_MAX: u32 = 12;
+
+/// Interval between repair rounds of a small state when no blob is missing.
 pub const REPAIR_INTERVAL: Duration = Duration::from_secs(600);
 
 /// Interval between repair rounds while blobs are missing or the set of required blobs is unknown.

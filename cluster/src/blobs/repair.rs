@@ -22,7 +22,8 @@ use super::PeerBlobs;
 use super::fetch::{FetchError, Urgency};
 use super::limits::{
     CONFIRM_TIMEOUT, PIECE_TIMEOUT, REPAIR_FAILURES_MAX, REPAIR_INTERVAL, REPAIR_INTERVAL_MISSING,
-    REPAIR_SETTLE, REPAIRS_AT_ONCE, SURPLUS_AGE_MIN, SURPLUS_BATCH_SIZE,
+    REPAIR_SETTLE, REPAIRS_AT_ONCE, SCAN_BLOBS_PER_INTERVAL, SCAN_INTERVAL_FACTOR_MAX,
+    SURPLUS_AGE_MIN, SURPLUS_BATCH_SIZE,
 };
 use super::references::{ReferencedBlobs, References};
 use crate::blocking::{Stopped, blocking};
@@ -81,7 +82,7 @@ impl PeerBlobs {
         loop {
             let pause = match self.repair(&references).await {
                 Ok(report) if report.is_current && self.inner.counters.missing.get() == 0 => {
-                    REPAIR_INTERVAL
+                    self.scan_interval(REPAIR_INTERVAL)
                 }
                 Ok(_) => REPAIR_INTERVAL_MISSING,
                 Err(error) => {
@@ -117,7 +118,7 @@ impl PeerBlobs {
                 false
             }
         };
-        let survey = self.survey(named(references).await?).await?;
+        let survey = self.survey(self.named(references).await?).await?;
         report.missing_count = survey.missing.len() as u64;
         report.surplus_count = survey.surplus.len() as u64;
         self.inner.counters.missing.set(report.missing_count);
@@ -275,7 +276,7 @@ impl PeerBlobs {
         age: Duration,
     ) -> Result<u64, CollectError> {
         self.confirm(references).await?;
-        let named = named(references).await?;
+        let named = self.named(references).await?;
         let local = self.inner.local.clone();
         let unnamed = blocking(move || {
             let entries = local.list()?.into_iter().map(|entry| entry.digest);
@@ -286,7 +287,38 @@ impl PeerBlobs {
         });
         let removed = self.remove_old(unnamed.await??, age).await?;
         self.inner.counters.collected.add(removed);
+        self.inner.counters.last_collection.set(self.now_ms());
         Ok(removed)
+    }
+
+    /// Returns true if a caller that asks every `interval` should collect unreferenced blobs now.
+    #[must_use]
+    pub fn is_collection_due(&self, interval: Duration) -> bool {
+        let Some(last) = self.inner.counters.last_collection.get() else { return true };
+
+        // The clock may have been set back.
+        let elapsed = Duration::from_millis(self.now_ms().abs_diff(last));
+        elapsed + interval >= self.scan_interval(interval) || self.inner.local.is_disk_low()
+    }
+
+    /// Lengthens the interval between scans of a large state, so that scanning takes a small share
+    /// of the node's time.
+    fn scan_interval(&self, shortest: Duration) -> Duration {
+        let steps = self.inner.counters.referenced.get() / SCAN_BLOBS_PER_INTERVAL;
+        let factor = u32::try_from(steps + 1).unwrap_or(u32::MAX);
+        shortest * factor.min(SCAN_INTERVAL_FACTOR_MAX)
+    }
+
+    async fn named(
+        &self,
+        references: &Arc<dyn References>,
+    ) -> Result<ReferencedBlobs, CollectError> {
+        let references = Arc::clone(references);
+        let named = blocking(move || references.named()).await?;
+        let named = named.map_err(CollectError::References)?;
+
+        self.inner.counters.referenced.set(named.all.len() as u64);
+        Ok(named)
     }
 
     async fn remove_old(
@@ -304,10 +336,4 @@ impl PeerBlobs {
         });
         Ok(removed.await??)
     }
-}
-
-async fn named(references: &Arc<dyn References>) -> Result<ReferencedBlobs, CollectError> {
-    let references = Arc::clone(references);
-    let named = blocking(move || references.named()).await?;
-    named.map_err(CollectError::References)
 }

@@ -59,6 +59,9 @@ pub(super) struct Counters {
     pub(super) surplus: Gauge,
     pub(super) last_repair: Moment,
     pub(super) last_scrub: Moment,
+    pub(super) last_collection: Moment,
+    /// The number of referenced blobs at the last scan.
+    pub(super) referenced: Gauge,
     pub(super) unplaced: Gauge,
     pub(super) sent: Gauge,
     pub(super) sent_bytes: Gauge,
@@ -103,7 +106,7 @@ impl Moment {
         self.0.store(at_ms, Ordering::Relaxed);
     }
 
-    fn get(&self) -> Option<i64> {
+    pub(super) fn get(&self) -> Option<i64> {
         Some(self.0.load(Ordering::Relaxed)).filter(|at_ms| *at_ms != 0)
     }
 }

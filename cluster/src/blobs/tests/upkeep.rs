@@ -6,6 +6,7 @@ use kedge_model::tokens::NodeId;
 use kedge_storage::blobs::BlobDigest;
 
 use super::world::{World, content, until};
+use crate::blobs::limits::SCAN_BLOBS_PER_INTERVAL;
 use crate::blobs::{CollectError, Members, ReferencedBlobs, referenced_blobs};
 use crate::limits::PIECE_BYTES_MAX;
 
@@ -217,6 +218,23 @@ async fn only_an_up_to_date_node_collects_old_unreferenced_blobs() {
     assert_eq!(listed, left);
     assert!(!node.local().contains(&old).unwrap());
     assert_eq!(node.status().collected_total, 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_large_state_is_scanned_for_garbage_less_often() {
+    let world = World::new(1);
+    let node = world.node(ONE);
+
+    node.collect_unreferenced(&world.references(), HOUR).await.unwrap();
+    assert!(node.is_collection_due(HOUR));
+
+    for number in 0..SCAN_BLOBS_PER_INTERVAL {
+        let mut name = [0; 32];
+        name[..8].copy_from_slice(&number.to_be_bytes());
+        world.name(BlobDigest::new(name));
+    }
+    node.collect_unreferenced(&world.references(), HOUR).await.unwrap();
+    assert!(!node.is_collection_due(HOUR));
 }
 
 #[tokio::test(start_paused = true)]
