@@ -126,6 +126,8 @@ pub const NEW_SOURCE_MS: i64 = 3_600_000;
 pub const ALERTS_INTERVAL: Duration = Duration::from_secs(60);
 /// Assets re-evaluated before it is the next account's turn.
 pub const REEVALUATED_AT_A_TIME: usize = 2_000;
+/// With fewer outdated assets, the leader is done before the other nodes could help.
+pub const DIVIDED_BACKLOG_MIN: usize = 256;
 /// Failing verdicts whose reasons are cached: several pages of alerts.
 pub const REASONS_KEPT_MAX: usize = 4_000;
 /// Total findings in the cached reasons of failing verdicts, at a few hundred bytes each.
@@ -146,6 +148,11 @@ pub const INDEX_WAIT_TIMEOUT: Duration = Duration::from_secs(5);
 pub const INDEX_BACKLOG_MAX: usize = 1_000;
 /// How long background matching keeps an account's findings locked before it lets queries run.
 pub const MATCHING_TURN: Duration = Duration::from_millis(500);
+/// For how long after the start of a feed update queries wait for it. They then answer from the
+/// previous generation.
+pub const FEED_UPDATE_WAIT: Duration = Duration::from_secs(2);
+/// A findings table is stored again only after this multiple of the time that it last took.
+pub const TABLE_STORE_PAUSE_FACTOR: u32 = 50;
 /// Length of a vulnerability's title in a list of findings: about one line.
 pub const TITLE_CHARS_MAX: usize = 120;
 /// Bytes of a segment that one request may read.
@@ -236,7 +243,7 @@ pub const ACCOUNTS_DELETED_INTERVAL: Duration = Duration::from_secs(20);
 pub const PRUNE_INTERVAL: Duration = Duration::from_secs(600);
 /// Log entries per pruning run. At 1,000 rows each, this covers a day of a busy installation.
 pub const PRUNE_ROUNDS_MAX: usize = 200;
-/// How often unreferenced blobs and cache files are collected.
+/// How often cache files, and the unreferenced blobs of a small state, are collected.
 pub const COLLECT_INTERVAL: Duration = Duration::from_secs(300);
 /// Younger blobs are never collected, because the log entry that references them may be in flight.
 pub const COLLECT_AGE_MIN: Duration = Duration::from_secs(3_600);

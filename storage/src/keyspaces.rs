@@ -305,6 +305,8 @@ keyspaces! {
     SignerKinds = 0xd6, Account;
     /// The latest evaluation of each asset, by (account, digest, policy, name).
     VerdictStatuses = 0xd7, Account;
+    /// The blobs that an alert's details may be deltas of, by (account, number).
+    AlertBases = 0xda, Account;
 }
 
 /// Builds a key component by component.

@@ -8,7 +8,6 @@ use kedge_artifact::problem::Problem;
 use kedge_artifact::sbom::Sbom;
 use kedge_matcher::{AdvisoryCache, MatchOptions, Matching};
 use kedge_sbom::correct::{Correction, correct};
-use std::cmp::Reverse;
 use std::collections::{BTreeSet, HashMap, HashSet};
 
 /// Suppresses findings after matching. Decisions, ignore files and the flags of a scan are waivers.
@@ -175,8 +174,5 @@ fn reopen(matches: &mut Matches, other: Matches) {
     let keys: HashSet<_> = reopened.iter().map(key).collect();
     matches.suppressed.retain(|it| !keys.contains(&key(&it.finding)));
     matches.findings.append(&mut reopened);
-    matches.findings.sort_by_cached_key(|finding| {
-        let Finding { severity, vulnerability, package_name, package, .. } = finding;
-        (Reverse(*severity), vulnerability.clone(), package_name.clone(), package.clone())
-    });
+    matches.findings.sort_by(Finding::order);
 }

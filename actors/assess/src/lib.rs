@@ -17,5 +17,6 @@ mod unanalyzed;
 pub use assessment::{Assessment, Verdict};
 pub use asset::{Asset, AssetKind, ImageDetails};
 pub use findings::{Adjustments, Finder, NameBits, PartlyClosed, Waivers, unreadable_data};
+pub use kedge_matcher::{PlainMatch, Suppression, adjust};
 pub use name::Name;
 pub use unanalyzed::UnanalyzedImage;

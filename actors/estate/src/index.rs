@@ -156,23 +156,23 @@ impl Index {
         terms.into_iter().take(limit).collect()
     }
 
-    /// Calls `each` for every row in `documents`, passing the row and the subset of `documents`
-    /// that contains it. A row may be reported more than once, with different documents. Reads only
-    /// segments, so call [`Index::flush`] first.
+    /// Calls `each` for every row in `documents`, passing its term, the row and the subset of
+    /// `documents` that contains it. A row may be reported more than once, with different
+    /// documents. Reads only segments, so call [`Index::flush`] first.
     ///
     /// # Errors
     /// Fails if a segment cannot be read. A damaged segment is dropped.
     pub fn rows_of(
         &self,
         documents: &RoaringBitmap,
-        mut each: impl FnMut(&[u8], RoaringBitmap),
+        mut each: impl FnMut(&[u8], &[u8], RoaringBitmap),
     ) -> Result<(), Error> {
         let segments = self.state.read().segments.clone();
         for segment in segments.iter().filter(|file| !file.documents.is_disjoint(documents)) {
-            let visit = |row: &[u8], numbers: RoaringBitmap| {
+            let visit = |term: &[u8], row: &[u8], numbers: RoaringBitmap| {
                 let numbers = numbers & documents;
                 if !numbers.is_empty() {
-                    each(row, numbers);
+                    each(term, row, numbers);
                 }
             };
             segment::rows(segment, visit).inspect_err(|error| self.drop_damaged(error, segment))?;

@@ -5,11 +5,20 @@
 
 use crate::limits::{BLOCK_BYTES_MAX, TEXT_BYTES_MAX};
 use roaring::RoaringBitmap;
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
+use zstd::bulk::{Compressor, Decompressor};
 
 /// zstd's fastest regular level. The rows of one name are repetitive, so they compress well at any
 /// level.
 const LEVEL: i32 = 1;
+
+// Creating a context takes longer than using it for one term.
+thread_local! {
+    static COMPRESSOR: RefCell<Compressor<'static>> =
+        RefCell::new(Compressor::new(LEVEL).expect("the level is valid"));
+    static DECOMPRESSOR: RefCell<Decompressor<'static>> = RefCell::default();
+}
 
 /// The rows and cross-references of a term.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -58,7 +67,7 @@ impl Postings {
             texts.extend(length(text.len()));
             texts.extend_from_slice(text);
         }
-        let packed = zstd::bulk::compress(&texts, LEVEL)?;
+        let packed = COMPRESSOR.with_borrow_mut(|it| it.compress(&texts))?;
         let mut bytes = Vec::with_capacity(packed.len() + 64);
         bytes.extend(length(texts.len()));
         bytes.extend(length(packed.len()));
@@ -77,7 +86,8 @@ impl Postings {
         if raw > BLOCK_BYTES_MAX {
             return None;
         }
-        let texts = zstd::bulk::decompress(take(&mut rest, packed)?, raw).ok()?;
+        let packed = take(&mut rest, packed)?;
+        let texts = DECOMPRESSOR.with_borrow_mut(|it| it.decompress(packed, raw)).ok()?;
         let mut texts = texts.as_slice();
         let (see, rows) = (number(&mut texts)?, number(&mut texts)?);
         let mut postings = Self::default();

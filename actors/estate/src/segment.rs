@@ -133,12 +133,12 @@ impl Segment {
 /// Calls `each` with every row of a segment and its documents.
 pub(crate) fn rows(
     segment: &Segment,
-    mut each: impl FnMut(&[u8], RoaringBitmap),
+    mut each: impl FnMut(&[u8], &[u8], RoaringBitmap),
 ) -> Result<(), Error> {
     let mut terms = segment.terms.stream();
-    while let Some((_, place)) = terms.next() {
+    while let Some((term, place)) = terms.next() {
         for (row, documents) in segment.read(place)?.rows {
-            each(&row, documents);
+            each(term, &row, documents);
         }
     }
     Ok(())

@@ -1,4 +1,4 @@
-//! Caches advisory rows across packages and SBOMs.
+//! Caches advisory rows and findings across packages and SBOMs.
 //!
 //! The images of a fleet share most of their packages, and reading rows costs far more than
 //! comparing versions.
@@ -14,12 +14,13 @@ use kedge_artifact::problem::Problem;
 use kedge_version::{Options, Scheme};
 
 use crate::limits::{
-    CVES_CACHED_MAX, DETAILS_BYTES, NAMES_CACHED_MAX, ROWS_CACHED_MAX, ROWS_PER_NAME_MAX,
-    VERSIONS_CACHED_MAX,
+    CVES_CACHED_MAX, DETAILS_BYTES, FINDINGS_CACHED_MAX, NAMES_CACHED_MAX, ROWS_CACHED_MAX,
+    ROWS_PER_NAME_MAX, VERSIONS_CACHED_MAX,
 };
 use crate::matchers::Lookup;
 use crate::rating::Assessment;
 use crate::row::{BoundIds, ComparisonError, Place, VersionComparer, Versions};
+use crate::shared::RatedDrafts;
 
 /// A cache for one generation of advisory data. It can be shared between threads, and is cleared
 /// when the generation changes.
@@ -33,6 +34,7 @@ struct CacheState {
     generation: String,
     rows: TwoGenerationCache<Scope, Arc<Rows>>,
     ratings: TwoGenerationCache<(), Arc<Assessment>>,
+    drafts: TwoGenerationCache<(), Arc<RatedDrafts>>,
 }
 
 /// The active rows for one name, and any problem from reading them.
@@ -97,7 +99,7 @@ impl Texts {
 #[derive(Debug, Clone)]
 pub(crate) struct Row {
     rows: Arc<Rows>,
-    number: usize,
+    pub(crate) number: usize,
 }
 
 impl Row {
@@ -178,6 +180,15 @@ impl AdvisoryCache {
             self.with(|held| held.ratings.put(&(), cve, kept, (CVES_CACHED_MAX, usize::MAX)));
         }
         found
+    }
+
+    pub(crate) fn drafts(&self, key: &str) -> Option<Arc<RatedDrafts>> {
+        self.with(|held| held.drafts.get(&(), key))
+    }
+
+    pub(crate) fn share_drafts(&self, key: &str, rated: &Arc<RatedDrafts>) {
+        let kept = WeightedValue { value: Arc::clone(rated), weight: rated.drafts.len() };
+        self.with(|held| held.drafts.put(&(), key, kept, (usize::MAX, FINDINGS_CACHED_MAX)));
     }
 
     fn with<T>(&self, change: impl FnOnce(&mut CacheState) -> T) -> T {

@@ -1,6 +1,6 @@
 //! Tracks which packages were checked against which data, and reports the gaps.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use kedge_artifact::advisory::{AdvisorySource, Scope, SeverityRank};
 use kedge_artifact::finding::{Coverage, Finding};
@@ -11,6 +11,7 @@ use kedge_artifact::time::Timestamp;
 
 use crate::matchers::kinds::{self, Data};
 use crate::matchers::{CPE, Context, Plan};
+use crate::rating::Ratings;
 
 /// Code of the gap that only a download of all of NVD resolves.
 pub const NVD_DATA_MISSING: &str = "nvd_data_missing";
@@ -37,15 +38,15 @@ pub fn lacks_rating(finding: &Finding) -> bool {
 }
 
 /// Returns a gap if findings have no severity while a feed that may rate them is pending. A rating
-/// from another ecosystem does not close the gap for `rated_by_nvd`, because NVD's may be higher.
+/// from another ecosystem does not close the gap, because NVD's may be higher.
 pub(crate) fn pending_ratings(
     findings: &[Finding],
-    rated_by_nvd: &BTreeSet<String>,
+    ratings: &Ratings<'_>,
     source: &dyn AdvisorySource,
 ) -> Option<Problem> {
     let awaits_nvd = |finding: &&Finding| {
         let mut cves =
-            finding.cves.iter().filter(|cve| lacks_rating(finding) || rated_by_nvd.contains(*cve));
+            finding.cves.iter().filter(|cve| lacks_rating(finding) || ratings.needs_nvd(cve));
         cves.any(|cve| source.is_rating_pending(cve))
     };
     if let count @ 1.. = findings.iter().filter(awaits_nvd).count() {

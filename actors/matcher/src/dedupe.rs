@@ -5,9 +5,10 @@
 //! a CVE record. The other records are listed as related and contribute their severities.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
 
 use kedge_artifact::advisory::{AdvisorySource, Epss, Scope, Severity, Vulnerability};
-use kedge_artifact::finding::{Finding, MatchEvidence, Risk};
+use kedge_artifact::finding::{MatchEvidence, PackageFinding, Risk};
 use kedge_artifact::package::Package;
 
 use crate::cache::Texts;
@@ -18,8 +19,9 @@ use crate::rating::Ratings;
 use crate::{fix, risk, severity};
 
 /// A finding before suppression rules are applied.
+#[derive(Debug)]
 pub(crate) struct Draft {
-    pub(crate) finding: Finding,
+    pub(crate) finding: Arc<PackageFinding>,
     /// Sorted IDs that identify this vulnerability.
     pub(crate) same: Vec<String>,
     /// True if every record in the cluster is under investigation by the vendor.
@@ -78,7 +80,11 @@ fn texts(cluster: &[&Hit<'_>], examiner: &mut Examiner<'_>) -> Texts {
 }
 
 /// Adds the data keyed by CVE (severity, EPSS and KEV) and computes the risk score.
-pub(crate) fn rate(finding: &mut Finding, source: &dyn AdvisorySource, ratings: &mut Ratings<'_>) {
+pub(crate) fn rate(
+    finding: &mut PackageFinding,
+    source: &dyn AdvisorySource,
+    ratings: &mut Ratings<'_>,
+) {
     ratings.fill_in(finding);
     let cves = &finding.cves;
     finding.epss = highest_epss(cves, source);
@@ -196,16 +202,14 @@ fn draft(
     let mut severities = statements(cluster);
     let rank = severity::decide(&mut severities);
     let lookup = &first.lookup;
-    let finding = Finding {
+    let finding = PackageFinding {
         aliases: same.iter().filter(|other| **other != id).cloned().collect(),
         vulnerability: id,
         cves,
-        package: package.id.clone(),
         package_kind: package.kind,
         package_name: package.name.clone(),
         package_version: package.version.clone(),
         purl: package.purl.clone(),
-        path: package.locations.first().map(|found| found.path.clone()).unwrap_or_default(),
         severity: rank,
         severities,
         fix: fix::of(package, &cluster.hits, channel_hits, &same),
@@ -218,7 +222,6 @@ fn draft(
         epss: None,
         kev: None,
         risk: Risk::default(),
-        vex: None,
         why: MatchEvidence {
             rule: lookup.rule,
             searched_name: first.name().to_owned(),
@@ -233,7 +236,7 @@ fn draft(
             },
         },
     };
-    Draft { finding, same, undecided }
+    Draft { finding: Arc::new(finding), same, undecided }
 }
 
 /// Returns the records' severities. An erratum has the severity of its worst CVE. That severity is

@@ -22,7 +22,7 @@ use crate::row::{self, ComparisonError, Part, Place};
 pub(crate) struct Hit<'l> {
     row: Row,
     pub(crate) lookup: &'l Lookup<'l>,
-    part: Part,
+    pub(crate) part: Part,
 }
 
 impl Hit<'_> {
@@ -32,6 +32,11 @@ impl Hit<'_> {
 
     pub(crate) fn affected(&self) -> &Affected {
         self.row.affected()
+    }
+
+    /// Returns the row's position among the rows of the lookup.
+    pub(crate) const fn row_number(&self) -> usize {
+        self.row.number
     }
 
     /// Formats the range that contains the version.
@@ -125,6 +130,7 @@ pub(crate) struct Examiner<'a> {
     rows_left: Option<usize>,
     /// True if an OS package owns the current package, so that the distribution's data covers it.
     pub(crate) is_owned: bool,
+    pub(crate) has_unreadable_text: bool,
     /// A set, because every package with the same name encounters the same invalid row.
     pub(crate) problems: BTreeSet<Problem>,
 }
@@ -137,7 +143,15 @@ impl<'a> Examiner<'a> {
     ) -> Self {
         let options = kedge_version::Options { rpm_epoch: options.rpm_epoch };
         let problems = BTreeSet::new();
-        Self { source, shelf, options, rows_left: Some(ROWS_MAX), is_owned: false, problems }
+        Self {
+            source,
+            shelf,
+            options,
+            rows_left: Some(ROWS_MAX),
+            is_owned: false,
+            has_unreadable_text: false,
+            problems,
+        }
     }
 
     pub(crate) fn examine<'l>(
@@ -229,6 +243,7 @@ impl<'a> Examiner<'a> {
         hit.row.texts(self.source).map(Cow::Borrowed).unwrap_or_else(|error| {
             let (code, place) = ("advisory_data_unreadable", hit.vulnerability().id.as_str());
             self.problems.insert(Problem::error(code, place, error.to_string()));
+            self.has_unreadable_text = true;
             Cow::default()
         })
     }

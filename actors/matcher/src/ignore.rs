@@ -11,7 +11,7 @@ use crate::headers::{KERNEL_HEADERS, is_kernel_headers};
 use crate::ids::{self, Ids};
 use crate::matchers::go::LinkedCode;
 use crate::matchers::java::Evidence;
-use crate::{cpe, errata, vex};
+use crate::{cpe, errata};
 
 /// The inputs of the suppression rules for one package.
 pub(crate) struct Suppressor<'a> {
@@ -67,8 +67,7 @@ impl Suppressor<'_> {
         {
             return Some(("other_group", why));
         }
-        let by_vex = || finding.vex.as_ref().and_then(vex::suppression);
-        self.by_owner(draft).or_else(by_vex)
+        self.by_owner(draft)
     }
 
     /// Suppresses a match if the vulnerable code is not linked into the Go binary.

@@ -22,6 +22,7 @@ pub mod limits;
 mod channels;
 mod distro;
 mod matchers;
+mod shared;
 mod support;
 mod vendor;
 
@@ -76,6 +77,7 @@ pub use names::{is_in_range, names};
 pub use needs::needed_scopes;
 pub use run::{GO_BY_VERSION, OS_BY_NVD};
 pub use vendor::has_vendor_builds;
+pub use vex::adjust::{PlainMatch, Suppression, adjust, name_hashes, product_hashes};
 pub use vex::attached::AttachedVex;
 
 /// Version of the matching rules, and part of the cache key for results. Increment it whenever the

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use kedge_artifact::advisory::{
     Advisory, AdvisorySource, Scope, Severity, SeverityRank, VulnerabilityStatus,
 };
-use kedge_artifact::finding::Finding;
+use kedge_artifact::finding::PackageFinding;
 use kedge_artifact::problem::Problem;
 
 use crate::cache::{self, AdvisoryCache};
@@ -30,32 +30,53 @@ pub(crate) struct Assessment {
     is_rejected: bool,
 }
 
-/// Looks up ratings by CVE and caches them while one SBOM is matched.
+/// A CVE that was looked up, and whether a finding needed its rating from NVD.
+pub(crate) type RatingLookup = (Arc<str>, bool);
+
+/// Looks up ratings by CVE while one SBOM is matched.
 pub(crate) struct Ratings<'a> {
     source: &'a dyn AdvisorySource,
     shelf: &'a AdvisoryCache,
-    known: HashMap<String, Arc<Assessment>>,
-    /// The CVEs of findings that needed a rating from NVD.
-    pub(crate) unrated: BTreeSet<String>,
+    /// All lookups so far.
+    known: HashMap<Arc<str>, bool>,
+    /// The lookups since this field was last taken.
+    pub(crate) recent: Vec<RatingLookup>,
     pub(crate) problems: BTreeSet<Problem>,
 }
 
 impl<'a> Ratings<'a> {
     pub(crate) fn new(source: &'a dyn AdvisorySource, shelf: &'a AdvisoryCache) -> Self {
-        Self {
-            source,
-            shelf,
-            known: HashMap::new(),
-            unrated: BTreeSet::new(),
-            problems: BTreeSet::new(),
+        Self { source, shelf, known: HashMap::new(), recent: Vec::new(), problems: BTreeSet::new() }
+    }
+
+    /// Returns true if a finding needed the CVE's rating from NVD.
+    pub(crate) fn needs_nvd(&self, cve: &str) -> bool {
+        self.known.get(cve) == Some(&true)
+    }
+
+    /// Counts the lookups of shared findings as if they were made again. Returns false and counts
+    /// none if they may exceed the limit.
+    pub(crate) fn repeat(&mut self, lookups: &[RatingLookup]) -> bool {
+        let fits = self.known.len() + lookups.len() <= SEVERITY_LOOKUPS_MAX;
+        if fits {
+            for (cve, needs_nvd) in lookups {
+                *self.known.entry(Arc::clone(cve)).or_default() |= needs_nvd;
+            }
         }
+        fits
+    }
+
+    fn record(&mut self, cve: &str, needs_nvd: bool) {
+        let cve: Arc<str> = cve.into();
+        *self.known.entry(Arc::clone(&cve)).or_default() |= needs_nvd;
+        self.recent.push((cve, needs_nvd));
     }
 
     /// Adds the severities of other records for the finding's CVEs. An unrated finding gets the
     /// highest rating within a rating scheme, such as CVSS 3.1. A finding that has only a
     /// qualitative vendor rating keeps that severity, but also gets NVD's scores, because policies
     /// need them.
-    pub(crate) fn fill_in(&mut self, finding: &mut Finding) {
+    pub(crate) fn fill_in(&mut self, finding: &mut PackageFinding) {
         let is_rated = finding.severity != SeverityRank::Unknown;
         if is_rated && finding.severities.iter().any(|statement| statement.score.is_some()) {
             return;
@@ -64,7 +85,7 @@ impl<'a> Ratings<'a> {
         let mut lent: Vec<Severity> = Vec::new();
         let mut deciding: Vec<Severity> = Vec::new();
         for cve in &finding.cves {
-            let assessment = self.of(cve);
+            let Some(assessment) = self.of(cve) else { continue };
             lent.extend(assessment.nvd.iter().chain(&assessment.others).cloned());
             if !is_rated {
                 deciding.extend(self.deciding(cve, &finding.scope, &assessment));
@@ -101,30 +122,27 @@ impl<'a> Ratings<'a> {
             }
         }
 
-        self.unrated.insert(cve.to_owned());
+        self.record(cve, true);
         if assessment.nvd.is_empty() { assessment.others.clone() } else { assessment.nvd.clone() }
     }
 
-    fn of(&mut self, cve: &str) -> Arc<Assessment> {
-        if let Some(known) = self.known.get(cve) {
-            return Arc::clone(known);
-        }
-        if self.known.len() >= SEVERITY_LOOKUPS_MAX {
+    fn of(&mut self, cve: &str) -> Option<Arc<Assessment>> {
+        if self.known.len() >= SEVERITY_LOOKUPS_MAX && !self.known.contains_key(cve) {
             let message = format!(
                 "exceeded the limit of {SEVERITY_LOOKUPS_MAX} severity lookups: the remaining \
                  CVEs have unknown severity"
             );
             self.problems.insert(Problem::degraded("severity_lookups_truncated", "", message));
-            return Arc::default();
+            return None;
         }
-        let rating = self.read(cve);
-        self.known.insert(cve.to_owned(), Arc::clone(&rating));
-        rating
+
+        self.record(cve, false);
+        Some(self.read(cve))
     }
 
     /// Returns true if the finding has CVEs and all of them were rejected. Other feeds may still
     /// list a CVE after NVD has rejected it.
-    pub(crate) fn is_rejected(&mut self, finding: &Finding) -> bool {
+    pub(crate) fn is_rejected(&mut self, finding: &PackageFinding) -> bool {
         !finding.cves.is_empty() && finding.cves.iter().all(|cve| self.read(cve).is_rejected)
     }
 

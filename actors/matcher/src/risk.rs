@@ -11,7 +11,7 @@
 //! can act on it and attackers can study it.
 
 use kedge_artifact::advisory::{Epss, FixState, Severity, SeverityRank};
-use kedge_artifact::finding::{Finding, Risk};
+use kedge_artifact::finding::{PackageFinding, Risk};
 
 const SEVERITY_POINTS: f64 = 50.0;
 const EXPLOITATION_POINTS: f64 = 40.0;
@@ -32,7 +32,7 @@ pub struct Facts {
 
 impl Facts {
     #[must_use]
-    pub fn of(finding: &Finding) -> Self {
+    pub fn of(finding: &PackageFinding) -> Self {
         Self {
             severity: finding.severity,
             cvss: finding.severities.first().and_then(|severity: &Severity| severity.score),

@@ -1,9 +1,9 @@
 //! The matching pipeline for one SBOM.
 
-use std::cmp::Reverse;
 use std::collections::{BTreeSet, HashMap, HashSet};
+use std::sync::Arc;
 
-use kedge_artifact::advisory::{AdvisorySource, Scope, SeverityRank};
+use kedge_artifact::advisory::{AdvisorySource, Scope};
 use kedge_artifact::finding::{Finding, Matches, Suppressed};
 use kedge_artifact::package::{Family, Package, PackageDetails, PackageId};
 use kedge_artifact::problem::Problem;
@@ -13,14 +13,16 @@ use kedge_artifact::time::Timestamp;
 use crate::cache::AdvisoryCache;
 use crate::coverage::{self, CoverageTracker};
 use crate::distro::{self, DistroData};
-use crate::examine::{Examiner, Verdicts};
+use crate::examine::{Examiner, PackageRows, Verdicts};
 use crate::ids::Ids;
 use crate::ignore::Suppressor;
 use crate::limits::{FINDINGS_MAX, PROBLEMS_MAX};
 use crate::matchers::go::LinkedCode;
 use crate::matchers::{self, CPE, Context, Plan, kinds};
 use crate::rating::Ratings;
+use crate::shared::{self, RatedDrafts};
 use crate::vex::Statements;
+use crate::vex::adjust::resolve;
 use crate::{Matching, RULES_VERSION, dedupe, headers, malware, support};
 
 /// Code of the remark that Go modules were matched by version only.
@@ -58,8 +60,8 @@ impl Matching<'_> {
             run.add(package, owner, &plan);
         }
 
-        let cves = run.findings.into_iter().flat_map(|finding| finding.cves);
-        cves.filter(|cve| run.ratings.unrated.contains(cve)).collect()
+        let cves = run.findings.iter().flat_map(|finding| &finding.cves);
+        cves.filter(|cve| run.ratings.needs_nvd(cve)).cloned().collect()
     }
 }
 
@@ -233,16 +235,18 @@ impl<'a> Run<'a> {
         if let Some(ids) = self.headers_only_for.filter(|_| is_headers) {
             examined.keep_hits_of(ids);
         }
-        let mut drafts = dedupe::drafts(package, &examined, self.splits, &mut self.examiner);
-        malware::rate(&mut drafts, &examined);
-        drafts.retain(|draft| !only_malware || draft.finding.is_malware());
-        if drafts.len() > self.room() {
-            drafts.truncate(self.room());
-            self.left_out += 1;
-        }
-        if drafts.is_empty() {
+        if examined.hits.is_empty() && examined.undecided.is_empty() {
             return;
         }
+
+        let rated = match only_malware || is_headers {
+            true => Arc::new(self.rated_drafts(package, &examined)),
+            false => self.shared_drafts(package, &examined),
+        };
+        if rated.drafts.is_empty() {
+            return;
+        }
+
         if let Some(owner) = owner {
             self.examine_owner(owner);
         }
@@ -251,11 +255,9 @@ impl<'a> Run<'a> {
         let (distro, inside) = (self.context.distro, LinkedCode::of(package));
         let suppressor = Suppressor { package, examined: &examined, owner, distro, inside };
         let ratings = if is_headers { &mut self.header_ratings } else { &mut self.ratings };
-        for mut draft in drafts {
-            dedupe::rate(&mut draft.finding, self.source, ratings);
-            if let Some(statements) = &mut self.statements {
-                draft.finding.vex = statements.about(&draft.finding, &draft.same, package);
-            }
+        let path = package.locations.first().map_or("", |location| &location.path);
+
+        for draft in &rated.drafts {
             // This rule is checked last because it reads NVD's record, which is unnecessary if
             // another rule has already suppressed the finding.
             let rejected = || {
@@ -263,20 +265,66 @@ impl<'a> Run<'a> {
                     !draft.finding.is_malware() && ratings.is_rejected(&draft.finding);
                 is_rejected.then(|| (REJECTED, "the CVE was rejected".to_owned()))
             };
-            match suppressor.suppress(&draft).or_else(rejected) {
+            let by_rule = suppressor.suppress(draft).or_else(rejected);
+            let by_rule = by_rule.map(|(rule, reason)| (rule.to_owned(), reason));
+
+            let statements = self.statements.as_mut();
+            let finding = Finding {
+                package: package.id.clone(),
+                path: path.to_owned(),
+                vex: statements.and_then(|it| it.about(&draft.same, &draft.finding.cves, package)),
+                shared: Arc::clone(&draft.finding),
+            };
+            match resolve(by_rule, finding.vex.as_ref()) {
                 None => {
                     if let Some(statements) = &mut self.statements {
-                        statements.record_mismatch(&draft.finding, &draft.same, package);
+                        statements.record_mismatch(&finding, &draft.same, package);
                     }
-                    self.findings.push(draft.finding);
+                    self.findings.push(finding);
                 }
-                Some((rule, reason)) => self.suppressed.push(Suppressed {
-                    finding: draft.finding,
-                    rule: rule.to_owned(),
-                    reason,
-                }),
+                Some((rule, reason)) => self.suppressed.push(Suppressed { finding, rule, reason }),
             }
         }
+    }
+
+    /// Like [`Self::rated_drafts`], but reuses the result for an equal package of any SBOM.
+    fn shared_drafts(&mut self, package: &Package, examined: &PackageRows<'_>) -> Arc<RatedDrafts> {
+        let key = shared::key(package, examined, self.splits);
+        if let Some(known) = key.as_deref().and_then(|key| self.shelf.drafts(key))
+            && known.drafts.len() <= self.room()
+            && self.ratings.repeat(&known.lookups)
+        {
+            return known;
+        }
+
+        let rated = Arc::new(self.rated_drafts(package, examined));
+        let is_complete = self.left_out == 0
+            && self.ratings.problems.is_empty()
+            && !self.examiner.has_unreadable_text;
+        if let Some(key) = key.filter(|_| is_complete) {
+            self.shelf.share_drafts(&key, &rated);
+        }
+        rated
+    }
+
+    /// Builds and rates as many of a package's findings as there is room for.
+    fn rated_drafts(&mut self, package: &Package, examined: &PackageRows<'_>) -> RatedDrafts {
+        let mut drafts = dedupe::drafts(package, examined, self.splits, &mut self.examiner);
+        malware::rate(&mut drafts, examined);
+        if self.context.matches_only_malware(package) {
+            drafts.retain(|draft| draft.finding.is_malware());
+        }
+        if drafts.len() > self.room() {
+            drafts.truncate(self.room());
+            self.left_out += 1;
+        }
+
+        let is_headers = headers::is_kernel_headers(package);
+        let ratings = if is_headers { &mut self.header_ratings } else { &mut self.ratings };
+        for draft in &mut drafts {
+            dedupe::rate(Arc::make_mut(&mut draft.finding), self.source, ratings);
+        }
+        RatedDrafts { drafts, lookups: std::mem::take(&mut ratings.recent) }
     }
 
     /// Examines an owner, unless it was the last one examined.
@@ -298,7 +346,7 @@ impl<'a> Run<'a> {
         let mut problems = std::mem::take(&mut self.problems);
         problems.extend_from_slice(before);
         problems.extend(self.examiner.problems);
-        problems.extend(self.ratings.problems);
+        problems.extend(std::mem::take(&mut self.ratings.problems));
         problems.extend(self.statements.into_iter().flat_map(Statements::into_problems));
         if self.left_out > 0 {
             let what = if self.left_out == 1 { "package was" } else { "packages were" };
@@ -317,11 +365,7 @@ impl<'a> Run<'a> {
         problems.extend(go_by_version(self.sbom, &self.findings));
         problems.extend(os_by_nvd(&self.findings).filter(|_| self.context.uses_nvd_for_os));
         problems.extend(coverage::unfixed_without_nvd(self.context, self.source));
-        problems.extend(coverage::pending_ratings(
-            &self.findings,
-            &self.ratings.unrated,
-            self.source,
-        ));
+        problems.extend(coverage::pending_ratings(&self.findings, &self.ratings, self.source));
         let (coverage, mut uncovered) = self.coverage.finish(self.sbom, self.source);
         problems.append(&mut uncovered);
         problems.extend(coverage::pending_supplements(
@@ -330,14 +374,15 @@ impl<'a> Run<'a> {
             self.context,
             self.source,
         ));
-        let findings = in_order(self.findings, |finding| (order(finding), ""));
-        let suppressed =
-            in_order(self.suppressed, |taken| (order(&taken.finding), taken.rule.as_str()));
+
+        self.findings.sort_by(Finding::order);
+        self.suppressed
+            .sort_by(|a, b| a.finding.order(&b.finding).then_with(|| a.rule.cmp(&b.rule)));
         Matches {
             generation: self.source.generation(),
             engine: RULES_VERSION.to_owned(),
-            findings,
-            suppressed,
+            findings: self.findings,
+            suppressed: self.suppressed,
             coverage,
             problems: finalize_problems(problems),
             enrichment: self.source.enrichment(),
@@ -374,22 +419,6 @@ fn os_by_nvd(findings: &[Finding]) -> Option<Problem> {
         );
         Problem::info(OS_BY_NVD, "", message)
     })
-}
-
-type Order<'a> = (Reverse<SeverityRank>, &'a str, &'a str, &'a PackageId);
-
-/// The sort key for the order that [`Matches`] guarantees.
-fn order(finding: &Finding) -> Order<'_> {
-    let Finding { severity, vulnerability, package_name, package, .. } = finding;
-    (Reverse(*severity), vulnerability, package_name, package)
-}
-
-/// Sorts large values by sorting their indexes, so that each value is moved only once.
-fn in_order<T>(values: Vec<T>, key: for<'a> fn(&'a T) -> (Order<'a>, &'a str)) -> Vec<T> {
-    let mut places: Vec<usize> = (0..values.len()).collect();
-    places.sort_by(|a, b| key(&values[*a]).cmp(&key(&values[*b])));
-    let mut values: Vec<Option<T>> = values.into_iter().map(Some).collect();
-    places.into_iter().filter_map(|place| values[place].take()).collect()
 }
 
 /// Sorts and deduplicates problems, and truncates them with a final problem that reports the

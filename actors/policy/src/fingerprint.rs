@@ -1,25 +1,40 @@
 //! Fingerprints of findings, which show whether a verdict can have changed without evaluating it.
 
 use crate::gates::ratings::EpssConditions;
+use kedge_artifact::advisory::Fix;
 use kedge_artifact::digest::Digest;
-use kedge_artifact::finding::Finding;
-use std::fmt::Write as _;
+use kedge_artifact::finding::{Finding, PackageFinding};
+use kedge_artifact::vex::Status;
+use std::hash::{Hash, Hasher};
 
 /// The properties of a finding that rules and allowlists read.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RuleInput {
-    /// A hash of all properties except the EPSS values.
-    hash: u64,
+    /// See [`Self::match_hash`].
+    pub match_hash: u64,
+    pub statement: Option<Status>,
     /// In whole percents. They change daily, and few policies read them.
-    epss: Option<[u8; 2]>,
+    pub epss: Option<[u8; 2]>,
 }
 
 impl RuleInput {
-    /// Names every field, so that a new field does not compile until its author decides whether
-    /// rules read it.
     #[must_use]
     pub fn of(finding: &Finding) -> Self {
-        let Finding {
+        Self {
+            match_hash: Self::match_hash(finding),
+            statement: finding.vex.as_ref().map(|remark| remark.status),
+            epss: finding.epss.map(|epss| epss.percentages()),
+        }
+    }
+
+    /// Returns a hash of the properties that neither statements nor EPSS scores change. It names
+    /// every field, so that a new field does not compile until its author decides whether rules
+    /// read it.
+    #[must_use]
+    pub fn match_hash(finding: &Finding) -> u64 {
+        // The SBOM determines the package and its path.
+        let Finding { shared, vex: _, package: _, path: _ } = finding;
+        let PackageFinding {
             vulnerability,
             aliases,
             cves,
@@ -30,13 +45,9 @@ impl RuleInput {
             severities,
             fix,
             published,
-            epss,
             kev,
-            vex,
-            // The SBOM determines these.
-            package: _,
+            epss: _,
             purl: _,
-            path: _,
             // Only messages contain a reference, and no rule reads the others.
             references: _,
             scope: _,
@@ -45,17 +56,19 @@ impl RuleInput {
             details: _,
             risk: _,
             why: _,
-        } = finding;
+        } = &**shared;
 
-        let ids = (vulnerability, aliases, cves);
-        let package = (package_kind.as_str(), package_name, package_version);
-        let states = (kev.is_some(), vex.as_ref().map(|remark| remark.status));
-        let mut text = format!("{ids:?} {package:?} {severity} {fix:?} {published:?} {states:?}");
+        let Fix { state, versions, advisory, available } = fix;
+
+        let mut bytes = ByteHasher(Vec::with_capacity(512));
+        (vulnerability, aliases, cves).hash(&mut bytes);
+        (package_kind, package_name, package_version).hash(&mut bytes);
+        (state, versions, advisory, available).hash(&mut bytes);
+        (severity, published, kev.is_some()).hash(&mut bytes);
         for rating in severities {
-            let _ = write!(text, " {} {} {:?}", rating.source, rating.value, rating.score);
+            (&rating.source, &rating.value, rating.score.map(f64::to_bits)).hash(&mut bytes);
         }
-
-        Self { hash: short_hash(&text), epss: epss.map(|epss| epss.percentages()) }
+        bytes.finish()
     }
 
     /// Returns this finding's term of [`fingerprint`].
@@ -65,7 +78,21 @@ impl RuleInput {
             let score = score.map_or(0, |score| u64::from(score) + 1);
             (hash ^ score).wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(31)
         };
-        conditions.relevant(self.epss).fold(self.hash, mix)
+        let stated = mix(self.match_hash, self.statement.map(|status| status as u8));
+        conditions.relevant(self.epss).fold(stated, mix)
+    }
+}
+
+/// The standard hasher's algorithm is unspecified, but all nodes must compute the same value.
+struct ByteHasher(Vec<u8>);
+
+impl Hasher for ByteHasher {
+    fn write(&mut self, bytes: &[u8]) {
+        self.0.extend_from_slice(bytes);
+    }
+
+    fn finish(&self) -> u64 {
+        short_hash(&self.0)
     }
 }
 
@@ -78,7 +105,7 @@ pub fn fingerprint(findings: &[Finding], conditions: &EpssConditions) -> u64 {
 
 /// Returns the first 64 bits of the text's SHA-256.
 #[must_use]
-pub fn short_hash(text: &str) -> u64 {
-    let digest = Digest::of(text.as_bytes());
+pub fn short_hash(text: &(impl AsRef<[u8]> + ?Sized)) -> u64 {
+    let digest = Digest::of(text.as_ref());
     digest.as_bytes().iter().take(8).fold(0, |hash, byte| hash << 8 | u64::from(*byte))
 }

@@ -3,7 +3,7 @@
 
 use crate::checks::evaluator::Evaluator;
 use crate::runtime::fault::Fault;
-use crate::runtime::shared::{blocking, decompress, free};
+use crate::runtime::shared::{blocking, free};
 use kedge_artifact::digest::Digest;
 use kedge_artifact::finding::Finding;
 use kedge_policy::evaluation::FinalReason;
@@ -69,19 +69,9 @@ impl Evaluator {
         if let Some(known) = self.reasons.get(&details) {
             return Ok(known);
         }
-        let packed = self.shared.get_blob(details).await?;
-        let read = move || {
-            let bytes = decompress(details, &packed)?;
-            let read = serde_json::from_slice::<kedge_policy::Evaluation>(&bytes);
-            Ok(read.map(|verdict| Reasons::of(&verdict)))
-        };
-        let reasons = blocking(read).await?.map_err(|error| {
-            Fault::permanent(
-                "document_unreadable",
-                500,
-                format!("failed to parse stored evaluation: {error}"),
-            )
-        })?;
+
+        let verdict = self.unpack(details, self.shared.get_blob(details).await?).await?;
+        let reasons = blocking(move || Ok(Reasons::of(&verdict))).await?;
         let reasons = Arc::new(reasons);
         free(self.reasons.insert(details, reasons.stops.len() + 1, &reasons));
         Ok(reasons)

@@ -15,7 +15,6 @@ use kedge_model::decision::{Action, Coverage, Decision, Scope, Status, Subject};
 use kedge_model::tokens::AccountName;
 use kedge_state::decision;
 use parking_lot::Mutex;
-use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::ops::Range;
 use std::sync::Arc;
@@ -113,6 +112,12 @@ impl ActiveDecisions {
     /// Returns true if a decision may close the finding in some asset.
     pub(crate) fn may_close(&self, finding: &Finding) -> bool {
         self.closing().any(|it| subjects_of(&it.coverage, finding).next().is_some())
+    }
+
+    /// Like [`Self::may_close`], for any version of the package.
+    pub(crate) fn may_name(&self, finding: &Finding) -> bool {
+        let ids = [finding.display_id(), &finding.vulnerability];
+        self.closing().any(|it| ids.iter().any(|id| it.coverage.subjects.contains_key(*id)))
     }
 
     /// Returns the repositories that closing decisions are limited to.
@@ -232,10 +237,7 @@ impl Waivers for AssetDecisions {
             }
         }
         if matches.suppressed.len() > count {
-            matches.suppressed.sort_by_cached_key(|Suppressed { finding, .. }| {
-                let Finding { severity, vulnerability, package_name, package, .. } = finding;
-                (Reverse(*severity), vulnerability.clone(), package_name.clone(), package.clone())
-            });
+            matches.suppressed.sort_by(|a, b| a.finding.order(&b.finding));
         }
     }
 }

@@ -1,7 +1,6 @@
 //! Evaluates stored assets against policies.
 
 use crate::checks::alerts::Reasons;
-use crate::checks::cached_facts::CachedFacts;
 use crate::checks::facts::{Facts, Matched};
 use crate::checks::inputs::{self, CoverageKeyCache};
 use crate::checks::matcher::Matcher;
@@ -16,7 +15,7 @@ use crate::limits::{
 };
 use crate::runtime::fault::Fault;
 use crate::runtime::recent::RecentCache;
-use crate::runtime::shared::{Shared, blocking, compress_sized, free};
+use crate::runtime::shared::{Shared, blocking, free};
 use crate::signatures::Signatures;
 use futures::future::BoxFuture;
 use kedge_artifact::digest::Digest;
@@ -30,7 +29,7 @@ use kedge_model::tokens::AccountName;
 use kedge_model::verdict::{Inputs, VerdictStatus};
 use kedge_policy::fingerprint::fingerprint;
 use kedge_policy::{ImageName, Outcome, Policy, Selection};
-use kedge_state::{evaluation, policy, version};
+use kedge_state::{evaluation, policy};
 use std::collections::HashSet;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
@@ -263,12 +262,10 @@ impl Evaluator {
             let Assessed { verdict, mut status, generation, engine } =
                 self.assess(image, name, facts, matched, policy).await?;
 
-            let omits_time =
-                self.shared.handle.read(version::level)? >= kedge_model::refresh::LEVEL;
-            let (detail, packed) =
-                blocking(move || Ok(pack(verdict.evaluation, omits_time))).await?;
-            let packed =
-                packed.map_err(|error| Fault::permanent("internal", 500, error.to_string()))?;
+            let packer = self.packer(latest.as_ref()).await?;
+            let mut detail = verdict.evaluation;
+            let (packed, detail) = blocking(move || Ok((packer.pack(&mut detail), detail))).await?;
+            let packed = packed?;
             if is_new_share && packed.len() < LARGE_VERDICT_BYTES {
                 memory.release().await;
             }
@@ -292,22 +289,18 @@ impl Evaluator {
         })
     }
 
-    /// Evaluates an image under several tags, and caches its facts. Stores no verdict.
-    pub(super) async fn evaluate_tags(
+    /// Evaluates an image under several tags. Stores no verdict.
+    pub(crate) async fn evaluate_tags(
         &self,
         image: &Image,
         tags: &[String],
-        facts: Facts,
         policy: &CompiledPolicy,
     ) -> Result<Vec<NewVerdict>, Fault> {
-        let facts = Arc::new(facts);
+        let facts = Arc::new(self.cached_facts(image, policy.policy.reads_files()).await?);
         let mut verdicts = Vec::new();
         for tag in tags {
             let latest = self.latest(image, tag, &policy.id)?;
             let matched = self.matched(image, &Name::of_full_tag(tag)).await?;
-            if verdicts.is_empty() {
-                self.cache_facts(image, &facts, &matched).await?;
-            }
 
             let memory = self.memory_budget();
             let (mut verdict, detail) =
@@ -321,27 +314,6 @@ impl Evaluator {
             verdicts.push(verdict);
         }
         Ok(verdicts)
-    }
-
-    /// Like [`Self::evaluate_tags`], but loads the file list only if a rule reads it.
-    pub(crate) async fn reevaluate(
-        &self,
-        image: &Image,
-        tags: &[String],
-        policy: &CompiledPolicy,
-    ) -> Result<Vec<NewVerdict>, Fault> {
-        let mut cached = None;
-        if !policy.policy.reads_files() {
-            let cache = self.shared.cache.clone();
-            let image = image.clone();
-            cached = blocking(move || Ok(CachedFacts::read(&cache, &image, false))).await?;
-        }
-
-        let facts = match cached {
-            Some(cached) => Facts::of_cached(image, result(image)?, cached, None).0,
-            None => self.facts(image).await?,
-        };
-        self.evaluate_tags(image, tags, facts, policy).await
     }
 
     /// Limits the tags to evaluate to `IMAGE_TAGS_MAX`. Other tags are evaluated on request.
@@ -376,20 +348,6 @@ impl Evaluator {
         }
         self.representative(image, tags, &self.policy(&image.account, Some(policy)).await?).await
     }
-}
-
-/// Returns the evaluation and its compressed JSON.
-fn pack(
-    mut detail: kedge_policy::Evaluation,
-    omits_time: bool,
-) -> (kedge_policy::Evaluation, serde_json::Result<Vec<u8>>) {
-    let evaluated_at = detail.evaluated_at;
-    if omits_time {
-        detail.evaluated_at = Timestamp(0);
-    }
-
-    let packed = serde_json::to_vec(&detail).map(|bytes| compress_sized(&bytes));
-    (kedge_policy::Evaluation { evaluated_at, ..detail }, packed)
 }
 
 #[must_use]

@@ -29,16 +29,18 @@ pub(crate) fn may_cover(exceptions: &[Exception], finding: &Finding) -> bool {
     exceptions.iter().any(|exception| finding.is_about(&exception.subject.vulnerability))
 }
 
-/// Returns true if the scope includes the asset under this name.
-fn includes(scope: &Scope, asset: &Digest, name: &Name) -> bool {
+/// Returns true if the scope includes the asset in a repository, given as `HOST/REPOSITORY`.
+pub(crate) fn includes(scope: &Scope, asset: &Digest, repository: &str) -> bool {
     match scope {
         Scope::Account => true,
         Scope::Image(digest) => digest == asset,
-        Scope::Repository(full_name) => {
-            let rest = full_name.strip_prefix(&name.registry);
-            rest.and_then(|rest| rest.strip_prefix('/')) == Some(&name.repository)
-        }
+        Scope::Repository(name) => name == repository,
     }
+}
+
+/// The host of a standalone SBOM is empty.
+fn repository_of(name: &Name) -> String {
+    format!("{}/{}", name.registry, name.repository)
 }
 
 /// Returns true if the scope includes the asset under any name that it has had.
@@ -49,7 +51,8 @@ pub(crate) fn is_within(
 ) -> Result<bool, Fault> {
     let digest = asset.digest();
     let names = shared.handle.read(|view| names::all(view, asset))?;
-    Ok(names.iter().chain([&Name::default()]).any(|name| includes(scope, &digest, name)))
+    let is_included = |name: &Name| includes(scope, &digest, &repository_of(name));
+    Ok(names.iter().chain([&Name::default()]).any(is_included))
 }
 
 /// Adds an image's annotations, and the exceptions that cover the asset under `name`, to its
@@ -62,7 +65,8 @@ pub(crate) fn add_to_statements(
 ) -> Result<Arc<Statements>, Fault> {
     let digest = asset.digest();
     let mut own = of_account(shared, asset.account())?;
-    own.retain(|exception| includes(&exception.subject.scope, &digest, name));
+    let repository = repository_of(name);
+    own.retain(|exception| includes(&exception.subject.scope, &digest, &repository));
 
     let noted = annotations::of_image(shared, asset)?;
     if own.is_empty() && noted.is_empty() {
@@ -82,15 +86,23 @@ pub(crate) fn add_to_statements(
     let noted = noted.iter().map(|it| annotations::statement(it, &digest));
     let statements: Vec<Statement> =
         own.iter().map(|it| statement(it, &digest)).chain(noted).collect();
-    let mut vex = base.options.vex.clone();
-    vex.push(Arc::new(statements) as Arc<dyn StatementSource>);
-    let mut products = base.options.products.clone();
-    products.push(digest);
-    let options = MatchOptions { vex, products, ..base.options.clone() };
+    let options = with_own_statements(&base.options, statements, digest);
     Ok(Arc::new(base.with(Digest::of(named.as_bytes()).hex(), options)))
 }
 
-fn statement(exception: &Exception, digest: &str) -> Statement {
+/// Adds statements whose product is the asset with this digest.
+pub(crate) fn with_own_statements(
+    base: &MatchOptions,
+    statements: Vec<Statement>,
+    digest: String,
+) -> MatchOptions {
+    let mut options = base.clone();
+    options.vex.push(Arc::new(statements) as Arc<dyn StatementSource>);
+    options.products.push(digest);
+    options
+}
+
+pub(crate) fn statement(exception: &Exception, digest: &str) -> Statement {
     let Exception { subject, reason, owner, expires_at, .. } = exception;
     let until = expires_at.map(|end| end.to_string());
     let until = until.and_then(|end| Some(format!(" until {}", end.split('T').next()?)));

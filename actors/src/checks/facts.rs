@@ -1,12 +1,13 @@
 //! Loads the stored inputs of an assessment.
 
-use crate::checks::cached_facts::CachedFacts;
+use crate::checks::cached_facts::{self, CachedFacts};
 use crate::checks::evaluator::Evaluator;
 use crate::checks::matcher::engine_with;
 use crate::checks::policy_context::PolicyContext;
 use crate::images::contents::Contents;
 use crate::images::results::{Dockerfile, result};
 use crate::runtime::fault::Fault;
+use crate::runtime::shared::blocking;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::finding::Matches;
 use kedge_artifact::image::Platform;
@@ -92,32 +93,19 @@ impl Facts {
         Self { digest: image.digest, added_at: image.created_at, image: Some(contents) }
     }
 
-    /// Avoids loading the file list, which is the largest document of most images. Also returns the
-    /// cached SBOM and findings.
+    /// Avoids loading the file list, which is the largest document of most images.
     pub(super) fn of_cached(
         image: &Image,
         analysis: &AnalysisResult,
         cached: CachedFacts,
         contents: Option<Contents>,
-    ) -> (Self, Sbom, Matches) {
-        let CachedFacts { sbom, matches, extras, size, dockerfile, is_actual, runs, .. } = cached;
+    ) -> Self {
+        let CachedFacts { extras, size, dockerfile, is_actual, runs } = cached;
 
         let has_files = contents.is_some();
         let contents = contents.unwrap_or_else(|| Contents { extras, ..Contents::default() });
         let dockerfile = Dockerfile { text: dockerfile, actual: is_actual, runs };
-
-        (Self::of_image(image, analysis, (contents, has_files), dockerfile, size), sbom, matches)
-    }
-
-    /// Returns the subset of an image's facts that is cached.
-    pub(super) fn to_cached(&self, matched: &Matched) -> Option<CachedFacts> {
-        let image = self.image.as_ref()?;
-        Some(CachedFacts::new(
-            matched.engine.clone(),
-            (&matched.sbom, &matched.matches),
-            (&image.contents.extras, image.size),
-            &image.dockerfile,
-        ))
+        Self::of_image(image, analysis, (contents, has_files), dockerfile, size)
     }
 
     pub(super) fn assessment<'a>(
@@ -162,6 +150,36 @@ impl Evaluator {
             contents.files.iter().map(|file| file.size).sum()
         };
         Ok(Facts::of_image(image, analysis, (contents, true), dockerfile, size))
+    }
+
+    /// Like [`Self::facts`], but loads the file list only if `reads_files` or if the other facts are
+    /// not cached yet.
+    pub(super) async fn cached_facts(
+        &self,
+        image: &Image,
+        reads_files: bool,
+    ) -> Result<Facts, Fault> {
+        let cache = self.shared.cache.clone();
+        let own = image.clone();
+        let cached = blocking(move || Ok(cached_facts::read(&cache, &own))).await?;
+
+        match cached {
+            Some(_) if reads_files => self.facts(image).await,
+            Some(cached) => Ok(Facts::of_cached(image, result(image)?, cached, None)),
+            None => {
+                let facts = self.facts(image).await?;
+                let cache = self.shared.cache.clone();
+                let image = image.clone();
+                let store = move || {
+                    if let Some(ImageContents { contents, size, dockerfile, .. }) = &facts.image {
+                        let cached = CachedFacts::new(&contents.extras, *size, dockerfile);
+                        cached_facts::store(&cache, &image, &cached);
+                    }
+                    Ok(facts)
+                };
+                Ok(blocking(store).await?)
+            }
+        }
     }
 
     pub(super) async fn matched(

@@ -37,7 +37,7 @@ impl CoverageKeyCache {
 }
 
 /// Identifies the properties of a generation that open or close gaps.
-fn coverage_key(data: &Dataset) -> u64 {
+pub(crate) fn coverage_key(data: &Dataset) -> u64 {
     let coverage = data.coverage_all();
     let mut text = format!("{:?} {:?}", data.enrichment(), data.manifest().missing);
     for scope in coverage.keys() {

@@ -48,8 +48,7 @@ impl EvaluateImage {
 
             let tags = image.tags.iter().map(ImageTag::full_tag).collect();
             let tags = evaluator.representative(image, tags, &policy).await?;
-            let facts = evaluator.facts(image).await?;
-            verdicts = evaluator.evaluate_tags(image, &tags, facts, &policy).await?;
+            verdicts = evaluator.evaluate_tags(image, &tags, &policy).await?;
         }
 
         // Finishing an analysis queues this job in the same log entry. Later jobs are not for a new

@@ -1,16 +1,16 @@
 //! The matching service. It opens the active generation once and caches results by their inputs.
 
-use crate::checks::decisions::{ActiveDecisions, CoverageIndex, DecisionCache};
-use crate::checks::named_waivers::NamedWaivers;
+mod waivers;
+
+use crate::checks::decisions::DecisionCache;
 use crate::checks::no_data::NoData;
-use crate::checks::vex::{AddError, Statements, Summary, VexCache};
-use crate::checks::{exceptions, names};
+use crate::checks::vex::{Statements, VexCache};
 use crate::feeds::storage::OpenSegments;
-use crate::images::results::attached::{AttachedDocuments, merged_key};
+use crate::images::results::attached::merged_key;
 use crate::images::results::result;
 use crate::limits::{
     CACHED_FINDINGS_MAX, CACHED_RESULTS_MAX, FEED_REPAIR_INTERVAL, GENERATIONS_CACHED_MAX,
-    MATCH_CACHED_MIN, WAIVER_REPOSITORIES_MAX,
+    MATCH_CACHED_MIN,
 };
 use crate::runtime::fault::Fault;
 use crate::runtime::recent::RecentCache;
@@ -23,17 +23,15 @@ use kedge_artifact::finding::{Matches, Reason, Suppressed};
 use kedge_artifact::problem::Problem;
 use kedge_artifact::sbom::Sbom;
 use kedge_assess::{Finder, Name, PartlyClosed, unreadable_data};
-use kedge_feeds::dataset::Dataset;
+use kedge_feeds::dataset::{Dataset, touched};
 use kedge_feeds::published::Registry;
 use kedge_matcher::{AdvisoryCache, RULES_VERSION};
 use kedge_model::asset::StoredAsset;
-use kedge_model::decision::{Decision, Scope};
 use kedge_model::feed::Generation;
-use kedge_model::tokens::AccountName;
 use kedge_policy::facts::PublishedVersions;
 use kedge_state::feed;
 use parking_lot::Mutex;
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -56,6 +54,9 @@ type Loaded = (Generation, Arc<Dataset>);
 /// Caches of recently read advisory rows, by generation.
 type RowCaches = VecDeque<(String, Arc<AdvisoryCache>)>;
 
+/// The result of [`Matcher::changed_packages`], with the keys of both generations.
+type Comparison = ([String; 2], Option<Arc<BTreeSet<String>>>);
+
 /// Finds vulnerabilities. Cheap to share.
 pub struct Matcher {
     shared: Arc<Shared>,
@@ -66,6 +67,7 @@ pub struct Matcher {
     decisions: DecisionCache,
     segments: OpenSegments,
     last_repair: Mutex<Option<Instant>>,
+    last_comparison: tokio::sync::Mutex<Option<Comparison>>,
 }
 
 /// Matches any SBOM with one asset's statements, without caching the result.
@@ -113,6 +115,7 @@ impl Matcher {
             decisions: DecisionCache::default(),
             segments: OpenSegments::default(),
             last_repair: Mutex::default(),
+            last_comparison: tokio::sync::Mutex::default(),
         }
     }
 
@@ -151,6 +154,35 @@ impl Matcher {
     fn open(&self, blob: Digest) -> BoxFuture<'_, Result<Dataset, Fault>> {
         // Boxed, so that the future is not compiled again for every caller that needs findings.
         Box::pin(self.segments.open(&self.shared, blob))
+    }
+
+    /// Returns the names of the packages whose findings may differ between two generations in more
+    /// than their EPSS scores, or `None` if those of any package may.
+    pub(crate) async fn changed_packages(
+        &self,
+        before: &Arc<Dataset>,
+        after: &Arc<Dataset>,
+    ) -> Option<Arc<BTreeSet<String>>> {
+        // If only one generation has KEV data, every finding is affected.
+        if before.enrichment() != after.enrichment() {
+            return None;
+        }
+
+        let keys = [before, after].map(|data| inputs_key(Some(data), ""));
+        let mut last = self.last_comparison.lock().await;
+        if let Some((_, names)) = last.as_ref().filter(|(known, _)| *known == keys) {
+            return names.clone();
+        }
+
+        let [before, after] = [before, after].map(Arc::clone);
+        let compared = blocking(move || Ok(touched(&before, &after, &|_, _| false))).await.ok()?;
+        let names = compared.inspect_err(|error| {
+            tracing::warn!(%error, "failed to compare generations, matching all packages");
+        });
+
+        let names = names.ok()?.map(Arc::new);
+        *last = Some((keys, names.clone()));
+        names
     }
 
     /// Replaces the damaged files of the active generation with the copies of peers, and closes the
@@ -255,121 +287,6 @@ impl Matcher {
             Ok(matcher.finder().explain_absence(&sbom, matcher.statements.adjustments(), &id))
         };
         Ok(blocking(explain).await?)
-    }
-
-    /// Returns the statements that apply to an asset under a name, or under all its names.
-    pub async fn statements(
-        &self,
-        asset: &dyn StoredAsset,
-        name: Option<&Name>,
-    ) -> Result<Arc<Statements>, Fault> {
-        let statements = self.unloaded_statements(asset, name).await?;
-        self.documents.load_attached(&self.shared, statements).await
-    }
-
-    /// Has the key of [`Self::statements`] but reads no attached document, which keeps admission fast.
-    async fn unloaded_statements(
-        &self,
-        asset: &dyn StoredAsset,
-        name: Option<&Name>,
-    ) -> Result<Arc<Statements>, Fault> {
-        let names = self.waiver_names(asset, name)?;
-        let undecided = self.documents.of_asset(&self.shared, asset, &names).await?;
-        let own = self.decisions(asset.account()).await?.of_asset(asset.digest(), &names);
-        if own.is_empty() {
-            return Ok(undecided);
-        }
-
-        let mut all = undecided.with(own.mark(&undecided.mark), undecided.options.clone());
-        all.decided = Some((own, undecided.mark.clone()));
-        Ok(Arc::new(all))
-    }
-
-    /// Returns the statements under all names of an asset, without triage decisions.
-    pub(crate) async fn undecided_statements(
-        &self,
-        asset: &dyn StoredAsset,
-    ) -> Result<Arc<Statements>, Fault> {
-        let names = self.waiver_names(asset, None)?;
-        let statements = self.documents.of_asset(&self.shared, asset, &names).await?;
-        self.documents.load_attached(&self.shared, statements).await
-    }
-
-    fn waiver_names(
-        &self,
-        asset: &dyn StoredAsset,
-        name: Option<&Name>,
-    ) -> Result<Vec<Name>, Fault> {
-        if let Some(name) = name {
-            return Ok(vec![name.clone()]);
-        }
-
-        let mut names = names::repositories(&self.shared, asset)?;
-        if names.len() > WAIVER_REPOSITORIES_MAX {
-            names.clear();
-        }
-        Ok(names)
-    }
-
-    pub(crate) async fn named_waivers(&self, account: &AccountName) -> Result<NamedWaivers, Fault> {
-        Ok(NamedWaivers::new(
-            exceptions::of_account(&self.shared, account)?,
-            &*self.decisions(account).await?,
-            self.vex(account).await?.names_repositories(),
-        ))
-    }
-
-    /// Returns true if the findings under `name` may differ from those under all of the asset's
-    /// names.
-    pub(super) async fn depends_on_name(
-        &self,
-        asset: &dyn StoredAsset,
-        name: &Name,
-        attached: &AttachedDocuments,
-    ) -> Result<bool, Fault> {
-        let own = names::repositories(&self.shared, asset)?;
-        let repositories: Vec<String> =
-            own.iter().chain([name]).map(Name::full_repository).collect();
-        if repositories.iter().all(|repository| *repository == repositories[0]) {
-            return Ok(false);
-        }
-
-        let waivers = self.named_waivers(asset.account()).await?;
-        Ok(waivers.distinguish(repositories.iter().map(String::as_str), !attached.is_empty()))
-    }
-
-    pub(crate) async fn decisions(
-        &self,
-        account: &AccountName,
-    ) -> Result<Arc<ActiveDecisions>, Fault> {
-        self.decisions.of(&self.shared, account).await
-    }
-
-    /// Returns the sorted repositories that a decision is limited to.
-    pub async fn covered_repositories(&self, decision: &Decision) -> Result<Vec<String>, Fault> {
-        if !matches!(decision.scope, Scope::Repository | Scope::Team) {
-            return Ok(Vec::new());
-        }
-
-        let coverage = CoverageIndex::load(&self.shared, decision).await?;
-        let mut repositories: Vec<String> = coverage.places.into_keys().collect();
-        repositories.sort_unstable();
-        Ok(repositories)
-    }
-
-    /// Returns the statements in an account's VEX documents.
-    pub async fn vex(&self, account: &AccountName) -> Result<Arc<Statements>, Fault> {
-        self.documents.of(&self.shared, account).await
-    }
-
-    /// Parses and stores an uploaded VEX document. Returns its blob digest and a summary of its
-    /// usable statements.
-    pub async fn add_vex(
-        &self,
-        account: &AccountName,
-        bytes: Vec<u8>,
-    ) -> Result<(Digest, Summary), AddError> {
-        self.documents.add(&self.shared, account, bytes).await
     }
 
     /// Returns the version of all inputs to an image's results other than the SBOM and the

@@ -11,6 +11,7 @@ pub mod annotations;
 mod cached_facts;
 pub mod corrections;
 pub mod decisions;
+mod details;
 pub mod evaluator;
 pub(crate) mod exceptions;
 pub mod export;

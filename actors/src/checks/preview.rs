@@ -1,17 +1,18 @@
-//! Previews the effect of a policy on all images in an account. The facts cached during earlier
-//! evaluations are evaluated against both the candidate and the baseline policy, and no verdict is
-//! stored. `totals` adds up the outcomes, and `sources` previews sources and uploaded SBOMs.
+//! Previews the effect of a policy on all images in an account. Each image is evaluated against
+//! both the candidate and the baseline policy, and no verdict is stored. Its findings are cached for
+//! the next preview. `totals` adds up the outcomes, and `sources` previews sources and uploaded SBOMs.
 
 mod sources;
 mod totals;
 
-use crate::checks::cached_facts::{CachedFacts, cache_packages};
+use crate::checks::cached_facts::{self, CachedFindings};
 use crate::checks::evaluator::Evaluator;
 use crate::checks::facts::Facts;
 use crate::checks::names;
 use crate::checks::policy_context::PolicyContext;
 use crate::images::contents::Contents;
 use crate::limits::{PREVIEW_CHANGES_MAX, PREVIEW_TIMEOUT, PREVIEWED_AT_A_TIME, PREVIEWS_KEPT_MAX};
+use crate::runtime::cache::Cache;
 use crate::runtime::fault::Fault;
 use crate::runtime::recent::RecentCache;
 use crate::runtime::shared::{blocking, free};
@@ -20,7 +21,6 @@ use kedge_artifact::digest::Digest;
 use kedge_artifact::finding::Matches;
 use kedge_artifact::sbom::Sbom;
 use kedge_artifact::time::Timestamp;
-use kedge_feeds::dataset::Dataset;
 use kedge_model::evaluation::Action;
 use kedge_model::image::{Image, ImageTag};
 use kedge_model::limits::IMAGE_TAGS_MAX;
@@ -50,8 +50,6 @@ pub struct Preview {
     pub looked_at_count: u64,
     /// Number of evaluated images that the policy cannot evaluate completely.
     pub incomplete_count: u64,
-    /// Number of evaluated images whose findings are from an older generation.
-    pub older_data_count: u64,
     /// Skipped images, by reason.
     pub left_out: BTreeMap<Reason, LeftOut>,
     /// Number of images whose verdict would change to go, warn and stop, in that order.
@@ -120,7 +118,8 @@ struct Run {
     account: AccountName,
     before: Arc<Policy>,
     after: Arc<Policy>,
-    dataset: Option<Arc<Dataset>>,
+    /// Empty without feed data.
+    generation: String,
     now: Timestamp,
     deadline: Instant,
     /// Cursor for the next batch of images; `None` after the last batch.
@@ -142,7 +141,6 @@ enum Outcome {
     Evaluated {
         compared: ComparisonResult,
         tag: String,
-        is_older: bool,
     },
     /// The image's facts are not cached and must be gathered.
     Unknown,
@@ -168,11 +166,12 @@ impl Evaluator {
             return Ok(known);
         }
         let _turn = self.previews.turn.lock().await;
+        let data = self.matcher.dataset().await?;
         let run = Arc::new(Run {
             account: account.clone(),
             before: before.policy,
             after,
-            dataset: self.matcher.dataset().await?,
+            generation: data.iter().map(|data| data.manifest().generation.as_str()).collect(),
             now: self.shared.now(),
             deadline: Instant::now() + PREVIEW_TIMEOUT,
             next: Mutex::new(Some(None)),
@@ -230,12 +229,7 @@ impl Evaluator {
             let evaluate = move || {
                 let comparison = Comparison::new(&run.before, &run.after);
                 let outcomes = subjects.into_iter().zip(engines).map(|(subject, engine)| {
-                    // Facts must be gathered again if they were cached before a VEX document or
-                    // exception was added, or if the image's names have different waivers.
-                    let read = || {
-                        CachedFacts::read(&cache, &subject.image, false)
-                            .filter(|brief| brief.engine == engine)
-                    };
+                    let read = || run.cached(&cache, &subject.image, &engine, None);
                     let outcome =
                         run.evaluate(&comparison, &subject, read, None, &PolicyContexts::new());
                     (subject.image.digest, subject.name(), outcome)
@@ -285,17 +279,16 @@ impl Evaluator {
         if Instant::now() >= run.deadline {
             return Ok(Outcome::Skipped(Reason::Time));
         }
-        if run.reads_packages()
-            && cache_packages(&self.shared.cache, &self.results, &subject.image).await.is_err()
-        {
-            return Ok(Outcome::Skipped(Reason::Unreadable));
-        }
+        let sbom = match run.reads_packages() {
+            true => self.results.sbom(&subject.image).await.map(Some),
+            false => Ok(None),
+        };
         let contents = match run.reads_files() {
             true => self.results.contents(&subject.image).await.map(Some),
             false => Ok(None),
         };
-        let (Ok(contents), Ok(contexts)) =
-            (contents, self.contexts(run, &subject, tag_indexes).await)
+        let (Ok(sbom), Ok(contents), Ok(contexts)) =
+            (sbom, contents, self.contexts(run, &subject, tag_indexes).await)
         else {
             return Ok(Outcome::Skipped(Reason::Unreadable));
         };
@@ -303,11 +296,8 @@ impl Evaluator {
         let (cache, run) = (self.shared.cache.clone(), Arc::clone(run));
         let evaluate = move || {
             let comparison = Comparison::new(&run.before, &run.after);
-            let read = || {
-                CachedFacts::read(&cache, &subject.image, run.reads_packages())
-                    .filter(|brief| brief.engine == engine)
-            };
-            Ok(run.evaluate(&comparison, &subject, read, contents, &contexts))
+            let read = || run.cached(&cache, &subject.image, &engine, contents);
+            Ok(run.evaluate(&comparison, &subject, read, sbom.as_deref(), &contexts))
         };
         Ok(blocking(evaluate).await?)
     }
@@ -357,23 +347,25 @@ impl Evaluator {
     async fn evaluate_uncached(&self, run: &Arc<Run>, subject: Subject) -> Result<Outcome, Fault> {
         let image = &subject.image;
         let tag_indexes = run.tags_to_evaluate(&subject);
-        let facts = Arc::new(self.facts(image).await?);
+        let facts = self.cached_facts(image, run.reads_files()).await?;
 
         let mut matched = BTreeMap::new();
         for index in &tag_indexes {
             matched
                 .insert(*index, self.matched(image, &names::of_tag(&subject.tags[*index])).await?);
         }
-        if let Some(first) = matched.values().next() {
-            self.cache_facts(image, &facts, first).await?;
-        }
 
         let contexts = self.contexts(run, &subject, tag_indexes).await?;
         let run = Arc::clone(run);
+        let cache = self.shared.cache.clone();
         let evaluate = move || {
+            if let Some(first) = matched.values().next() {
+                cached_facts::store(&cache, &subject.image, &CachedFindings::new(first));
+            }
+
             let comparison = Comparison::new(&run.before, &run.after);
             let findings = |index| (&*matched[&index].sbom, &*matched[&index].matches);
-            Ok(run.evaluate_facts(&comparison, (&subject, &facts), &contexts, false, findings))
+            Ok(run.evaluate_facts(&comparison, (&subject, &facts), &contexts, findings))
         };
         Ok(blocking(evaluate).await?)
     }
@@ -409,30 +401,47 @@ impl Run {
         self.before.reads_files() || self.after.reads_files()
     }
 
-    /// Evaluates an image from its cached facts.
+    /// Returns `None` if the findings were cached with other feed data or waivers, or if the image's
+    /// names have different waivers. Blocks.
+    fn cached(
+        &self,
+        cache: &Cache,
+        image: &Image,
+        engine: &str,
+        contents: Option<Contents>,
+    ) -> Option<(Facts, CachedFindings)> {
+        let findings: CachedFindings = cached_facts::read(cache, image)?;
+        if findings.engine != engine || findings.matches.generation != self.generation {
+            return None;
+        }
+
+        let facts = cached_facts::read(cache, image)?;
+        Some((Facts::of_cached(image, image.result.as_ref()?, facts, contents), findings))
+    }
+
+    /// Evaluates an image from its cached facts. `sbom` is set if a rule reads its packages.
     fn evaluate(
         &self,
         comparison: &Comparison<'_>,
         subject: &Subject,
-        brief: impl FnOnce() -> Option<CachedFacts>,
-        contents: Option<Contents>,
+        cached: impl FnOnce() -> Option<(Facts, CachedFindings)>,
+        sbom: Option<&Sbom>,
         contexts: &PolicyContexts,
     ) -> Outcome {
         let Subject { image, tags } = subject;
         if tags.iter().all(|seen| comparison.differs(&name(image, seen)).is_none()) {
             return Outcome::Unchanged;
         }
-        let Some(result) = &image.result else { return Outcome::Skipped(Reason::NotAnalyzed) };
+        if image.result.is_none() {
+            return Outcome::Skipped(Reason::NotAnalyzed);
+        }
         if Instant::now() >= self.deadline {
             return Outcome::Skipped(Reason::Time);
         }
-        let Some(mut brief) = brief() else { return Outcome::Unknown };
-        let is_older = self.dataset.as_ref().is_some_and(|data| brief.update_scores(data));
 
-        let (facts, sbom, matches) = Facts::of_cached(image, result, brief, contents);
-        self.evaluate_facts(comparison, (subject, &facts), contexts, is_older, |_| {
-            (&sbom, &matches)
-        })
+        let Some((facts, findings)) = cached() else { return Outcome::Unknown };
+        let sbom = sbom.unwrap_or(&findings.sbom);
+        self.evaluate_facts(comparison, (subject, &facts), contexts, |_| (sbom, &findings.matches))
     }
 
     /// Returns the indexes of the tags to evaluate, one per distinct policy selection and
@@ -459,7 +468,6 @@ impl Run {
         comparison: &Comparison<'_>,
         (subject, facts): (&Subject, &Facts),
         contexts: &PolicyContexts,
-        is_older: bool,
         findings: impl Fn(usize) -> (&'a Sbom, &'a Matches),
     ) -> Outcome {
         let mut worst = None::<(ComparisonResult, &ImageTag)>;
@@ -479,9 +487,7 @@ impl Run {
             }
         }
         match worst {
-            Some((compared, seen)) => {
-                Outcome::Evaluated { compared, tag: seen.full_tag(), is_older }
-            }
+            Some((compared, seen)) => Outcome::Evaluated { compared, tag: seen.full_tag() },
             None => Outcome::Unchanged,
         }
     }

@@ -12,7 +12,7 @@ use crate::images::results::attached::AttachedDocuments;
 use crate::images::results::result;
 use crate::limits::{CONFIRMED_VERDICTS_MAX, LARGE_VERDICT_BYTES};
 use crate::runtime::fault::Fault;
-use crate::runtime::shared::{DocumentError, blocking, decompress};
+use crate::runtime::shared::DocumentError;
 use futures::future::try_join_all;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::time::Timestamp;
@@ -214,16 +214,12 @@ impl Evaluator {
         memory: &MemoryBudget,
     ) -> Result<Verdict, Fault> {
         let policy = self.compiled(stored.document).await?;
-        let (name, packed) = (stored.details, self.shared.get_blob(stored.details).await?);
+        let packed = self.shared.get_blob(stored.details).await?;
         if packed.len() >= LARGE_VERDICT_BYTES {
             memory.reserve().await;
         }
-        let read =
-            blocking(move || Ok(serde_json::from_slice(&decompress(name, &packed)?))).await?;
-        let detail = read.map_err(|error| {
-            let text = format!("failed to parse stored evaluation: {error}");
-            Fault::permanent("document_unreadable", 500, text)
-        })?;
+
+        let detail = self.unpack(stored.details, packed).await?;
         let detail = kedge_policy::Evaluation { evaluated_at: stored.at, ..detail };
         Ok(Verdict { evaluation: stored.clone(), detail, policy, admitted_at: None })
     }

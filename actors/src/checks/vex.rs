@@ -72,6 +72,20 @@ impl Statements {
         }
     }
 
+    /// Returns true if any of the account's documents may have a statement about the vulnerability.
+    pub(crate) fn has_statement_about(&self, id: &str) -> bool {
+        self.documents.values().any(|index| index.may_be_about(id))
+    }
+
+    /// Returns the documents that are in only one of the two.
+    pub(crate) fn changed_documents(&self, other: &Self) -> Vec<Arc<Index>> {
+        let only_in = |one: &Self, other: &Self| {
+            let own = one.documents.iter().filter(|(it, _)| !other.documents.contains_key(it));
+            own.map(|(_, index)| Arc::clone(index)).collect::<Vec<_>>()
+        };
+        [only_in(self, other), only_in(other, self)].concat()
+    }
+
     fn bytes(&self) -> usize {
         self.documents.values().map(|index| index.bytes().len()).sum()
     }

@@ -1,35 +1,77 @@
-//! Finds the images affected by a new generation: those with a package whose findings changed. Each
-//! distinct package is matched once per generation, however many images contain it.
+//! Finds the changes that a new generation makes to the findings of images. Each distinct package is
+//! matched once per generation, however many images contain it.
 
 use super::Estate;
 use super::indexer::Indexer;
 use super::lookup;
 use super::row::Row;
-use super::vulnerable::{RowMatches, Source, find};
-use crate::feeds::refresh::difference;
+use super::vulnerable::{Source, find};
+use crate::feeds::refresh::{FindingChange, changes};
 use crate::runtime::fault::Fault;
 use kedge_artifact::digest::Digest;
+use kedge_artifact::package::PackageKind;
 use kedge_estate::Numbers;
 use kedge_feeds::dataset::Dataset;
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 
 /// Number of package names matched per batch. A thousand packages take a few megabytes.
 const NAMES_AT_A_TIME: usize = 64;
 
+/// Changed findings that are kept in memory, at about a kilobyte each. Images with further changes
+/// are compared through their SBOMs.
+const CHANGES_KEPT_MAX: usize = 50_000;
+
 /// The documents with a package whose findings differ between two generations.
 pub(crate) struct AffectedDocuments {
-    keeper: Arc<Indexer>,
-    numbers: Numbers,
+    indexer: Arc<Indexer>,
     /// The documents that were compared.
     known: Numbers,
+    /// The changes of each row that has any.
+    rows: Vec<Vec<FindingChange>>,
+    change_count: usize,
+    /// Positions in `rows`, by document.
+    positions: HashMap<u32, Vec<u32>>,
+    /// The documents that may have changes besides those in `rows`.
+    uncertain: Numbers,
 }
 
 impl AffectedDocuments {
-    /// Returns whether the findings for this SBOM may have changed, or `None` if it is not indexed.
-    pub(crate) fn has(&self, content: &Digest) -> Option<bool> {
-        let number = self.keeper.index.number(content.as_bytes())?;
-        self.known.contains(number).then(|| self.numbers.contains(number))
+    /// Returns the changes to the findings of this SBOM without statements, or `None` if only matching
+    /// the SBOM shows them.
+    pub(crate) fn changes(&self, content: &Digest) -> Option<impl Iterator<Item = &FindingChange>> {
+        let number = self.indexer.index.number(content.as_bytes())?;
+        if !self.known.contains(number) || self.uncertain.contains(number) {
+            return None;
+        }
+
+        let positions = self.positions.get(&number).into_iter().flatten();
+        Some(positions.flat_map(|position| &self.rows[*position as usize]))
+    }
+
+    fn compare(&mut self, rows: Vec<(Row, Numbers)>, before: &Dataset, after: &Dataset) {
+        let (rows, documents): (Vec<Row>, Vec<Numbers>) = rows.into_iter().unzip();
+        let [old, new] = [before, after].map(|data| find(&rows, &Source { data, subject: None }));
+
+        for (((row, documents), old), new) in rows.iter().zip(documents).zip(old).zip(new) {
+            let own = changes(&old.findings, &new.findings);
+            let is_complete = old.is_complete && new.is_complete;
+            if own.is_empty() && is_complete {
+                continue;
+            }
+
+            // The index lacks the code that Go programs link.
+            let has_room = self.change_count + own.len() <= CHANGES_KEPT_MAX;
+            if !is_complete || !has_room || row.package.kind == PackageKind::Go {
+                self.uncertain |= documents;
+                continue;
+            }
+
+            let position = u32::try_from(self.rows.len()).expect("the changes are limited");
+            documents.iter().for_each(|it| self.positions.entry(it).or_default().push(position));
+            self.change_count += own.len();
+            self.rows.push(own);
+        }
     }
 }
 
@@ -39,31 +81,29 @@ impl Estate {
         &self,
         before: Arc<Dataset>,
         after: Arc<Dataset>,
-        names: BTreeSet<String>,
+        names: Arc<BTreeSet<String>>,
     ) -> Result<AffectedDocuments, Fault> {
-        let keeper = Arc::clone(&self.indexer);
-        let compare = move || {
-            let (known, mut numbers) = (keeper.index.numbers(), Numbers::new());
+        let indexer = Arc::clone(&self.indexer);
+        super::off_thread(move || {
+            let mut affected = AffectedDocuments {
+                known: indexer.index.numbers(),
+                indexer,
+                rows: Vec::new(),
+                change_count: 0,
+                positions: HashMap::new(),
+                uncertain: Numbers::new(),
+            };
+
+            // Several names can lead to one row.
+            let mut seen = HashSet::new();
             let names: Vec<&str> = names.iter().map(String::as_str).collect();
             for names in names.chunks(NAMES_AT_A_TIME) {
-                let rows = lookup::rows_about(&keeper.index, names)?;
-                numbers |= changed(rows, &before, &after);
+                let mut rows = lookup::rows_about(&affected.indexer.index, names, None)?;
+                rows.retain(|(row, _)| seen.insert(Digest::of(&row.encode())));
+                affected.compare(rows, &before, &after);
             }
-            Ok(AffectedDocuments { keeper, numbers, known })
-        };
-        super::off_thread(compare).await
+            Ok(affected)
+        })
+        .await
     }
-}
-
-/// Returns the documents of the rows whose findings changed or may be incomplete.
-fn changed(rows: Vec<(Row, Numbers)>, before: &Dataset, after: &Dataset) -> Numbers {
-    let (rows, numbers): (Vec<Row>, Vec<Numbers>) = rows.into_iter().unzip();
-    let find = |data| find(&rows, &Source { data, subject: None });
-    let (was, is) = (find(before), find(after));
-    let pairs = was.into_iter().zip(is).zip(numbers);
-    let is_changed = |was: &RowMatches, is: &RowMatches| {
-        !(was.is_complete && is.is_complete && difference(&was.findings, &is.findings).is_none())
-    };
-    let changed = pairs.filter(|((was, is), _)| is_changed(was, is)).map(|(_, numbers)| numbers);
-    changed.fold(Numbers::new(), |all, numbers| all | numbers)
 }

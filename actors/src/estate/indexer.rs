@@ -15,6 +15,7 @@ use crate::runtime::fault::Fault;
 use crate::runtime::shared::{Shared, blocking};
 use futures::StreamExt;
 use kedge_artifact::digest::Digest;
+use kedge_artifact::sbom::Sbom;
 use kedge_estate::{Index, Numbers};
 use kedge_model::asset::StoredAsset;
 use kedge_model::event::Event;
@@ -310,13 +311,18 @@ impl Indexer {
             }
         };
         let indexer = Arc::clone(self);
-        let add = move || Ok(indexer.add_rows(content, &sbom));
-        blocking(add).await?.map_err(|what| Fault::permanent("internal", 500, what))?;
+        blocking(move || Ok(indexer.add_rows(content, &sbom))).await??;
         Ok(true)
     }
 
-    fn add_rows(&self, content: Digest, sbom: &kedge_artifact::sbom::Sbom) -> Result<(), String> {
-        let entries = row::entries(sbom).map_err(|error| error.to_string())?;
+    /// Adds an SBOM unless the index has it. Blocks.
+    pub(super) fn add_rows(&self, content: Digest, sbom: &Sbom) -> Result<(), Fault> {
+        if self.index.number(content.as_bytes()).is_some() {
+            return Ok(());
+        }
+
+        let entries = row::entries(sbom);
+        let entries = entries.map_err(|it| Fault::permanent("internal", 500, it.to_string()))?;
         self.index.add(*content.as_bytes(), entries);
         Ok(())
     }

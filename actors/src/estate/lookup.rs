@@ -45,11 +45,15 @@ pub(super) fn rows<'a>(
 
 /// Returns the rows whose findings depend on advisories for these package names: packages with such
 /// a name, and packages owned by an OS package with such a name.
-pub(super) fn rows_about(index: &Index, names: &[&str]) -> Result<Vec<(Row, Numbers)>, Fault> {
+pub(super) fn rows_about(
+    index: &Index,
+    names: &[&str],
+    within: Option<&Numbers>,
+) -> Result<Vec<(Row, Numbers)>, Fault> {
     let owners = names.iter().map(|name| row::owner_term(name));
     let terms: BTreeSet<String> =
         names.iter().map(|name| row::name_term(name)).chain(owners).collect();
-    retry_on_corruption(|| read(index, &terms, &RowFilter::ALL))
+    retry_on_corruption(|| read(index, &terms, &RowFilter { within, ..RowFilter::ALL }))
 }
 
 /// Returns the rows stored directly under these terms, sorted by kind, name and version.
@@ -213,7 +217,7 @@ mod tests {
             rows.into_iter().map(|(row, _)| row.package.name).collect()
         };
         assert_eq!(names(rows(&index, ["python3-jwt"], &RowFilter::ALL).unwrap()), ["python3-jwt"]);
-        let mut about = names(rows_about(&index, &["python3-jwt"]).unwrap());
+        let mut about = names(rows_about(&index, &["python3-jwt"], None).unwrap());
         about.sort_unstable();
         assert_eq!(about, ["PyJWT", "python3-jwt"]);
     }

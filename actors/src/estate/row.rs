@@ -6,6 +6,7 @@ use kedge_artifact::go::GoCode;
 use kedge_artifact::package::{Package, PackageDetails, PackageId, PackageKind};
 use kedge_artifact::sbom::Sbom;
 use kedge_estate::Entry;
+use kedge_policy::fingerprint::short_hash;
 use kedge_storage::codec::{self, CodecError, Stored};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeSet, HashMap, HashSet};
@@ -39,13 +40,94 @@ pub(crate) struct System {
 impl Stored for Row {
     /// Increment on any change to the row's types or to its terms. The index directory is named
     /// after the version, so the index is then rebuilt.
-    const VERSION: u8 = 5;
+    const VERSION: u8 = 6;
     const NAME: &'static str = "row of the estate";
 }
 
 impl Row {
     pub(crate) fn decode(bytes: &[u8]) -> Result<Self, CodecError> {
         codec::decode(bytes)
+    }
+
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        codec::encode(self).expect("a package is far smaller than the limit")
+    }
+}
+
+/// Converts the packages of one SBOM to rows.
+pub(crate) struct Rows<'a> {
+    owners: HashMap<&'a PackageId, &'a Package>,
+    system: System,
+}
+
+impl<'a> Rows<'a> {
+    pub(crate) fn new(sbom: &'a Sbom) -> Self {
+        let owning: HashSet<&PackageId> =
+            sbom.packages.iter().filter_map(|package| package.owned_by.as_ref()).collect();
+        let owners = sbom.packages.iter().filter(|it| it.kind.is_os() && owning.contains(&it.id));
+        Self {
+            owners: owners.map(|package| (&package.id, package)).collect(),
+            system: system(sbom),
+        }
+    }
+
+    fn owner(&self, package: &Package) -> Option<&'a Package> {
+        let owner = package.owned_by.as_ref().and_then(|id| self.owners.get(id).copied());
+        owner.filter(|_| !package.kind.is_os())
+    }
+
+    pub(crate) fn of(&self, package: &Package) -> Row {
+        let owner = self.owner(package).map(bare);
+        Row { package: bare(package), owner, system: self.system.clone() }
+    }
+}
+
+/// The properties of an SBOM that can change the state of a row's matches.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Surroundings {
+    /// See [`kedge_matcher::product_hashes`].
+    pub(crate) products: Vec<u64>,
+    /// Identifies the Go modules together with their linked code. `None` if no code is known.
+    pub(crate) go_programs: Option<u64>,
+}
+
+impl Surroundings {
+    pub(crate) fn of(sbom: &Sbom) -> Self {
+        let rows = Rows::new(sbom);
+        let mut go_programs = None;
+        for package in &sbom.packages {
+            let PackageDetails::Go { code, .. } = &package.details else { continue };
+            if *code == GoCode::default() {
+                continue;
+            }
+
+            let linked = (rows.of(package), code, package.locations.len());
+            let bytes = codec::encode_as::<Row, _>(&linked).unwrap_or_default();
+            go_programs = Some(short_hash(&bytes).wrapping_add(go_programs.unwrap_or(0)));
+        }
+        Self { products: kedge_matcher::product_hashes(sbom), go_programs }
+    }
+
+    /// Products are spread over many terms, because the index reads a term's rows at once.
+    fn entries(&self) -> impl Iterator<Item = Entry> {
+        let entry = |term: String, hash: u64| Entry {
+            term,
+            row: hash.to_le_bytes().to_vec(),
+            also: Vec::new(),
+        };
+        let products =
+            self.products.iter().map(move |it| entry(format!("{PRODUCT}{:02x}", it % 256), *it));
+        products.chain(self.go_programs.map(|hash| entry(GO_PROGRAMS.to_owned(), hash)))
+    }
+
+    /// Restores a part from a row of the index. Ignores the rows of other terms.
+    pub(crate) fn add_row(&mut self, term: &[u8], row: &[u8]) {
+        let Ok(hash) = row.try_into().map(u64::from_le_bytes) else { return };
+        if term.starts_with(PRODUCT.as_bytes()) {
+            self.products.push(hash);
+        } else if term == GO_PROGRAMS.as_bytes() {
+            self.go_programs = Some(hash);
+        }
     }
 }
 
@@ -59,6 +141,11 @@ const OWNER: &str = "o:";
 const LICENSE: &str = "l:";
 /// Term prefix for licenses that lead to package names.
 const LICENSE_NAMES: &str = "u:";
+
+/// Term prefix for [`Surroundings::products`].
+const PRODUCT: &str = "p:";
+/// The term for [`Surroundings::go_programs`].
+const GO_PROGRAMS: &str = "g:";
 
 /// Returns the term for a package name. It is normalized, because users and feeds write both
 /// `Zope.Interface` and `zope-interface`.
@@ -118,35 +205,31 @@ pub(crate) fn names_of(package: &Package) -> impl Iterator<Item = &str> {
 
 /// Returns an SBOM's rows with their terms.
 pub(crate) fn entries(sbom: &Sbom) -> Result<Vec<Entry>, CodecError> {
-    let owning: HashSet<&PackageId> =
-        sbom.packages.iter().filter_map(|package| package.owned_by.as_ref()).collect();
-    let owners: HashMap<&PackageId, &Package> = sbom
-        .packages
-        .iter()
-        .filter(|package| package.kind.is_os() && owning.contains(&package.id))
-        .map(|package| (&package.id, package))
-        .collect();
-    let system = system(sbom);
+    let rows = Rows::new(sbom);
     // Parsing a license is slow, and few licenses are distinct.
     let mut licenses = HashMap::new();
     for text in sbom.packages.iter().flat_map(|package| &package.licenses) {
         licenses.entry(text).or_insert_with(|| licenses_in(text));
     }
     let entry = |package: &Package| {
-        let owner = package.owned_by.as_ref().and_then(|id| owners.get(id).copied());
-        let owner = owner.filter(|_| !package.kind.is_os());
-        let row = Row { package: bare(package), owner: owner.map(bare), system: system.clone() };
+        let owner = rows.owner(package);
         let mut also = terms(package, name_term);
         also.extend(owner.into_iter().flat_map(|owner| terms(owner, owner_term)));
         also.extend(
             package.licenses.iter().flat_map(|it| &licenses[it]).map(|it| license_names_term(it)),
         );
-        Ok(Entry { term: name_term(&package.name), also, row: codec::encode(&row)? })
+        Ok(Entry { term: name_term(&package.name), also, row: codec::encode(&rows.of(package))? })
     };
     let terms: BTreeSet<String> = licenses.values().flatten().map(|it| license_term(it)).collect();
     // Empty rows record which documents contain a license.
     let empty_rows = terms.into_iter().map(|term| Ok(Entry { term, ..Entry::default() }));
-    sbom.packages.iter().map(entry).chain(empty_rows).collect()
+    let surroundings = Surroundings::of(sbom);
+    sbom.packages
+        .iter()
+        .map(entry)
+        .chain(empty_rows)
+        .chain(surroundings.entries().map(Ok))
+        .collect()
 }
 
 /// Returns the terms for all names by which users and feeds refer to a package.

@@ -1,9 +1,10 @@
 //! Determines which advisory scopes each image needs, such as `debian:12` or `npm`. Each distinct
-//! package is matched once per generation, however many images contain it.
+//! package is matched once, however many images contain it.
 
 use super::indexer::{Indexer, fault};
-use super::row::Row;
+use super::row::{NAME, Row};
 use super::vulnerable::{Source, find};
+use crate::checks::inputs::coverage_key;
 use crate::runtime::fault::Fault;
 use kedge_artifact::package::PackageKind;
 use kedge_estate::Numbers;
@@ -15,10 +16,11 @@ use std::sync::Arc;
 /// Number of packages matched per batch.
 const ROWS_AT_A_TIME: usize = 256;
 
-/// The scopes of all documents for one generation.
+/// The scopes of all documents.
 #[derive(Debug, Default)]
 pub(super) struct Scopes {
-    generation: String,
+    /// The scopes change only with this property of a generation.
+    coverage_key: u64,
     /// Scope labels by a hash of the row. A collision is expected in about one in a million
     /// installations.
     rows: HashMap<u64, Arc<[String]>>,
@@ -75,21 +77,25 @@ fn hash(row: &[u8]) -> u64 {
 }
 
 impl Indexer {
-    /// Finds the scopes of documents not yet examined with this generation. Blocks; a new
-    /// generation takes a few seconds per 100,000 distinct packages.
+    /// Finds the scopes of documents that were not examined yet. Blocks; a generation with other
+    /// feeds takes a few seconds per 100,000 distinct packages.
     pub(super) fn update_scopes(&self, data: &Dataset) -> Result<(), Fault> {
         let _turn = self.updating_scopes.lock();
-        let generation = data.manifest().generation.clone();
+        let coverage_key = coverage_key(data);
         self.index.flush(true).map_err(fault)?;
         let (is_same, examined) = {
             let scopes = self.scopes.read();
-            let is_same = scopes.generation == generation;
+            let is_same = scopes.coverage_key == coverage_key;
             (is_same, if is_same { scopes.examined.clone() } else { Numbers::new() })
         };
         let documents = self.index.written() - examined;
-        let mut more = Scopes { generation, examined: documents.clone(), ..Scopes::default() };
+        let mut more = Scopes { coverage_key, examined: documents.clone(), ..Scopes::default() };
         let mut new = Vec::new();
-        let visit = |row: &[u8], numbers: Numbers| {
+        let visit = |term: &[u8], row: &[u8], numbers: Numbers| {
+            if !term.starts_with(NAME.as_bytes()) {
+                return;
+            }
+
             let key = hash(row);
             let earlier = || self.scopes.read().rows.get(&key).cloned().filter(|_| is_same);
             if let Some(scopes) = more.rows.get(&key).cloned().or_else(earlier) {

@@ -10,7 +10,7 @@ use kedge_artifact::advisory::{
     Advisory, AdvisorySource, Candidate, EndOfLife, Epss, Kev, Scope, SourceError, Vulnerability,
 };
 use kedge_artifact::enrichment::Enrichment;
-use kedge_artifact::finding::{Finding, Suppressed};
+use kedge_artifact::finding::{Finding, PackageFinding, Suppressed};
 use kedge_artifact::image::Platform;
 use kedge_artifact::package::{Package, PackageDetails, PackageId, PackageKind};
 use kedge_artifact::problem::Problem;
@@ -125,7 +125,9 @@ pub(super) fn rows(
             readable = ensure_readable([problem]);
         }
     };
-    let all = find_with_problems(&rows, &Source { data, subject: Some(subject) }, &mut on_problem);
+    let source = Source { data, subject: Some(subject) };
+    let finder = Finder { feeds: &source, cache: &AdvisoryCache::default() };
+    let all = find_with_problems(&rows, finder, &mut on_problem);
     readable?;
 
     let mut found: Vec<(Finding, Numbers)> = all
@@ -135,7 +137,8 @@ pub(super) fn rows(
         .filter(|(finding, _)| accept(finding))
         .collect();
     let order = |(finding, _): &(Finding, Numbers)| {
-        let Finding { severity, vulnerability, package_name, package_version, .. } = finding;
+        let PackageFinding { severity, vulnerability, package_name, package_version, .. } =
+            &**finding;
         let names = (vulnerability.clone(), package_name.clone(), package_version.clone());
         (Reverse(*severity), names)
     };
@@ -145,7 +148,8 @@ pub(super) fn rows(
 
 /// Returns each row's findings and suppressed matches.
 pub(super) fn find(rows: &[Row], source: &dyn AdvisorySource) -> Vec<RowMatches> {
-    find_with_problems(rows, source, &mut |_, _| ())
+    let finder = Finder { feeds: source, cache: &AdvisoryCache::default() };
+    find_with_problems(rows, finder, &mut |_, _| ())
 }
 
 /// Receives each matching problem with the system that it applies to.
@@ -154,7 +158,7 @@ pub(super) type ProblemHandler<'a> = &'a mut dyn FnMut(&System, &Problem);
 /// Like `find`, but also reports matching problems.
 pub(super) fn find_with_problems(
     rows: &[Row],
-    source: &dyn AdvisorySource,
+    finder: Finder<'_>,
     on_problem: ProblemHandler<'_>,
 ) -> Vec<RowMatches> {
     let mut systems: BTreeMap<&System, Vec<usize>> = BTreeMap::new();
@@ -163,14 +167,12 @@ pub(super) fn find_with_problems(
     }
     let mut found: Vec<RowMatches> =
         vec![RowMatches { is_complete: true, ..RowMatches::default() }; rows.len()];
-    let row_cache = AdvisoryCache::default();
     let mut waiting: Vec<(&System, Vec<usize>)> = systems.into_iter().collect();
     while let Some((system, mut numbers)) = waiting.pop() {
         let sbom = sbom(system, numbers.iter().map(|number| (*number, &rows[*number])));
         let extended_support = system.has_extended_support.then_some(true);
         let options = MatchOptions { extended_support, ..MatchOptions::default() };
-        let matches =
-            Finder { feeds: source, cache: &row_cache }.find(&sbom, Adjustments::from(&options));
+        let matches = finder.find(&sbom, Adjustments::from(&options));
         if matches.problems.iter().any(|problem| GAPS.contains(&problem.code.as_str())) {
             // Split the batch and retry. Many packages together can exceed a limit that a single
             // image would not, and unreadable data affects only the packages that need it.
@@ -203,7 +205,7 @@ pub(super) fn find_with_problems(
 
 /// Builds a synthetic SBOM from the rows. Each package's ID is its row number; supporting packages
 /// have non-numeric IDs.
-fn sbom<'a>(system: &System, rows: impl Iterator<Item = (usize, &'a Row)>) -> Sbom {
+pub(super) fn sbom<'a>(system: &System, rows: impl Iterator<Item = (usize, &'a Row)>) -> Sbom {
     let mut packages = Vec::new();
     for (number, row) in rows {
         let owned_by = row.owner.as_ref().map(|_| PackageId(format!("owner of {number}")));
@@ -228,6 +230,12 @@ fn sbom<'a>(system: &System, rows: impl Iterator<Item = (usize, &'a Row)>) -> Sb
         problems: Vec::new(),
         relationships: Vec::new(),
     }
+}
+
+/// Returns the package of a row in the result of [`sbom`].
+pub(super) fn package_of_row(sbom: &Sbom, number: usize) -> &Package {
+    let id = number.to_string();
+    sbom.packages.iter().find(|package| package.id.0 == id).expect("the SBOM has the row")
 }
 
 /// Returns a package that has only a name.

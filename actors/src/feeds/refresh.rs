@@ -1,14 +1,16 @@
 //! The refresh job, which one node runs after a new generation is activated.
 //!
-//! `selection` uses the package index to find the tagged images that can be affected. The job
-//! compares their findings in both generations (`changes`), and records the differences as events
-//! and notifications. A cursor in the job keeps a retry from repeating an event. Verdicts are the
+//! `selection` uses the package index to find the tagged images that can be affected, and the
+//! `changes` to their packages. If a statement may be about one of these (`waived`), the job compares
+//! the image's own findings in both generations. It records the differences as events and
+//! notifications. A cursor in the job keeps a retry from repeating an event. Verdicts are the
 //! task of [`crate::reconcile`].
 
 mod changes;
 mod selection;
+mod waived;
 
-pub(crate) use changes::difference;
+pub(crate) use changes::{FindingChange, changes};
 
 use crate::checks::matcher::{Matcher, ensure_readable};
 use crate::estate::Estate;
@@ -18,7 +20,7 @@ use crate::runtime::fault::Fault;
 use crate::runtime::pool::{JobError, Work};
 use crate::runtime::shared::{Shared, blocking};
 use crate::services::Services;
-use changes::Difference;
+use changes::{Difference, difference};
 use futures::{StreamExt, TryStreamExt};
 use kedge_artifact::digest::Digest;
 use kedge_model::command::{Command, ImageChange, RecordChanges};
@@ -32,6 +34,7 @@ use kedge_state::{image, version};
 use selection::{Selection, Update};
 use std::sync::Arc;
 use std::time::Duration;
+use waived::WaivedIds;
 
 type ImageKey = (AccountName, Digest);
 
@@ -72,7 +75,8 @@ impl Work for RefreshImages {
         let update = Arc::new(self.compare_generations(before, after).await?);
         let selection = self.select(&update, job.created_at).await?;
         let level = self.shared.handle.read(version::level).map_err(Fault::from)?;
-        let run = Run { services: self, job, update, selection, level };
+        let run =
+            Run { services: self, job, update, selection, level, waived: WaivedIds::default() };
         let result = run.refresh(done).await;
         self.matcher.drop_inactive_caches().await;
         result?;
@@ -88,6 +92,7 @@ struct Run<'a> {
     selection: Selection,
     /// The cluster version at the start.
     level: u32,
+    waived: WaivedIds,
 }
 
 /// A changed image, with the details for notifications.
@@ -150,7 +155,13 @@ impl Run<'_> {
     /// Compares an image's findings in both generations. Returns `None` if there is nothing to
     /// report.
     async fn compare(&self, image: &Image) -> Result<Option<Difference>, Fault> {
-        let RefreshImages { results, matcher, .. } = self.services;
+        let RefreshImages { shared, results, matcher, .. } = self.services;
+        if let Some(changes) = shared.handle.read(|view| self.update.changes(view, image))
+            && !self.waived.may_cover(shared, matcher, image, &changes).await?
+        {
+            return Ok(Difference::of(changes));
+        }
+
         // Apply the statements, so that suppressed findings cause no notifications.
         let statements = matcher.statements(image, None).await?;
         let sbom = match results.sbom_with(image, &statements.attached).await {

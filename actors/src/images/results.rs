@@ -1,6 +1,7 @@
 //! Reads the stored results of analyses.
 
 pub(crate) mod attached;
+pub(super) mod sbom_cache;
 
 use crate::images::bases::Bases;
 use crate::images::contents::Contents;
@@ -125,9 +126,20 @@ impl Results {
         if let Some(known) = self.recent.get(&blob) {
             return Ok(known);
         }
+
+        let cache = self.shared.cache.clone();
+        if let Some(sbom) = blocking(move || Ok(sbom_cache::get(&cache, blob))).await? {
+            let sbom = Arc::new(sbom);
+            self.keep(blob, &sbom);
+            return Ok(sbom);
+        }
+
         let bytes = self.shared.get_document(blob).await?;
-        let read = blocking(move || Ok(native::from_bytes(&bytes))).await?;
-        let sbom = Arc::new(read.map_err(|error| {
+        let cache = self.shared.cache.clone();
+        let parse = move || {
+            Ok(native::from_bytes(&bytes).inspect(|sbom| sbom_cache::put(&cache, blob, sbom)))
+        };
+        let sbom = Arc::new(blocking(parse).await?.map_err(|error| {
             Fault::permanent(
                 "document_unreadable",
                 500,

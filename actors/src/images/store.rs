@@ -3,7 +3,7 @@
 pub(super) mod families;
 
 use crate::images::contents::Contents;
-use crate::images::results::Results;
+use crate::images::results::{Results, sbom_cache};
 use crate::images::store::families::{Blobs, Documents, FamilyKey};
 use crate::images::version;
 use crate::runtime::fault::Fault;
@@ -65,6 +65,14 @@ pub(crate) async fn store(
     let blobs = documents.store(shared, FamilyKey::of(image, &facts.distro)).await?;
     // The evaluation and the estate index will need the SBOM shortly.
     results.keep(blobs.sbom, &sbom);
+
+    let cache = shared.cache.clone();
+    let blob = blobs.sbom;
+    let add_to_cache = move || {
+        sbom_cache::put(&cache, blob, &sbom);
+        Ok(())
+    };
+    blocking(add_to_cache).await?;
     Ok(facts.result(blobs, image_id, catalogers))
 }
 

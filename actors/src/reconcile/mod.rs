@@ -3,9 +3,11 @@
 //! Each verdict has a status with its gaps, the keys of its inputs and the period in which it is
 //! valid. `scan` compares those with the current state, as defined in `freshness`, and this module
 //! evaluates the assets that differ. No change needs a trigger of its own, and a new leader
-//! continues where the last one stopped. See `docs/decisions/043-reconciliation.md`.
+//! continues where the last one stopped. The other nodes help with a large backlog (`division`). See
+//! `docs/decisions/043-reconciliation.md`.
 
 mod attempts;
+mod division;
 pub mod freshness;
 mod scan;
 
@@ -14,21 +16,25 @@ use crate::limits::{
     RECONCILE_ERROR_PAUSE, RECONCILE_IDLE_MAX, RECONCILE_PAUSE_FACTOR, REEVALUATED_AT_A_TIME,
     REFRESHED_AT_A_TIME,
 };
+use crate::runtime::duty;
 use crate::runtime::fault::Fault;
 use crate::runtime::shared::blocking;
 use crate::services::Services;
 use attempts::{Attempt, Attempts, VerdictKey};
+use division::Share;
 use freshness::AccountInputs;
 use futures::{StreamExt, stream};
 use kedge_artifact::time::Timestamp;
 use kedge_model::account::AccountState;
 use kedge_model::alert;
 use kedge_model::asset::AssetRow;
-use kedge_model::job::Task;
+use kedge_model::job::{JobKind, Task};
 use kedge_model::limits::ALERTS_SETTLED_MAX;
 use kedge_model::tokens::AccountName;
-use kedge_model::verdict::{self, VerdictStatus};
+use kedge_model::verdict::{self, Inputs, VerdictStatus};
+use kedge_state::verdict::status;
 use kedge_state::{account, job};
+use kedge_storage::kv::View;
 use scan::OutdatedAsset;
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::ops::Range;
@@ -36,7 +42,7 @@ use std::time::Duration;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
-/// The leader's state between passes. Losing it costs only time.
+/// A node's state between passes. Losing it costs only time.
 #[derive(Default)]
 pub(crate) struct Reconciler(Mutex<HashMap<AccountName, Progress>>);
 
@@ -82,7 +88,7 @@ enum Evaluated {
     Image(Vec<NewVerdict>),
     /// The verdict is already stored.
     Source(VerdictStatus),
-    /// The asset was deleted, or a job is about to evaluate it.
+    /// The asset was deleted, another node has evaluated it, or a job is about to.
     Skipped,
 }
 
@@ -123,7 +129,7 @@ impl Reconciler {
                 }
             }
 
-            if count == before || !shared.handle.is_leader() {
+            if count == before {
                 return failure.map_or(Ok(count), Err);
             }
         }
@@ -141,6 +147,12 @@ async fn take_turn(
     progress.idle = None;
     let Some(current) = services.evaluator.account_inputs(account).await? else { return Ok(0) };
 
+    // Before statuses are stored, only the leader's memory shows which verdicts are current.
+    let share = share(services)?;
+    if !share.is_leader && current.level < verdict::LEVEL {
+        return Ok(0);
+    }
+
     // After an upgrade is finalized, the statuses that were only in memory can be stored.
     if std::mem::replace(&mut progress.level, current.level) != current.level {
         progress.attempts.clear();
@@ -154,8 +166,12 @@ async fn take_turn(
     progress.attempts = scan.attempts;
 
     if scan.outdated.is_empty() {
-        settle_alerts(services, &current, &scan.failing, &progress.failing).await?;
-        progress.failing = scan.failing;
+        if share.is_leader {
+            settle_alerts(services, &current, &scan.failing, &progress.failing).await?;
+            progress.failing = scan.failing;
+        } else {
+            progress.failing.clear();
+        }
 
         // The table learns of an entry shortly after it is applied, so one scan is not enough.
         let is_stable = std::mem::replace(&mut progress.log_index, log_index) == log_index;
@@ -165,31 +181,77 @@ async fn take_turn(
         return Ok(0);
     }
 
+    let own = share.select(scan.outdated);
+    if !own.is_empty() && !share.is_leader {
+        // A node that lags behind would store verdicts for outdated inputs.
+        services.shared.handle.confirm_read().await?;
+    }
+    evaluate_all(services, &current, &own, &mut progress.attempts).await
+}
+
+fn share(Services { shared, .. }: &Services) -> Result<Share, Fault> {
+    let duty = shared.handle.read(|view| duty::read(view, shared.node))?;
+    let nodes: Vec<_> = duty.serving(JobKind::Evaluate).collect();
+    Ok(Share {
+        is_leader: shared.handle.is_leader(),
+        index: nodes.iter().position(|node| *node == shared.node),
+        node_count: nodes.len(),
+    })
+}
+
+/// Evaluates assets for one turn, and returns their number. Stores each batch while the next one is
+/// evaluated.
+async fn evaluate_all(
+    services: &Services,
+    current: &AccountInputs,
+    outdated: &[OutdatedAsset],
+    attempts: &mut Attempts,
+) -> Result<u64, Fault> {
+    let evaluator = &services.evaluator;
     let mut count = 0;
-    for batch in scan.outdated.chunks(REFRESHED_AT_A_TIME) {
-        count += evaluate_batch(services, &current, batch, &mut progress.attempts).await?;
-        if count >= REEVALUATED_AT_A_TIME {
+    let mut previous = EvaluatedBatch::default();
+
+    for batch in outdated.chunks(REFRESHED_AT_A_TIME) {
+        // Verdicts under a policy that was just replaced would be outdated at once.
+        let active = evaluator.policy(&current.account, None).await?;
+        let is_replaced =
+            active.id != current.policy.id || active.document != current.policy.document;
+        if is_replaced || count >= REEVALUATED_AT_A_TIME {
             break;
         }
 
-        // Verdicts under a policy that was just replaced would be outdated at once.
-        let active = services.evaluator.policy(account, None).await?;
-        if (&active.id, active.document) != (&current.policy.id, current.policy.document) {
-            break;
-        }
+        let next = evaluate_batch(services, current, batch, attempts);
+        let (next, stored) = futures::join!(next, evaluator.commit(previous.verdicts));
+        stored?;
+        attempts.extend(previous.attempts);
+        count += next.count;
+        previous = next;
     }
+
+    evaluator.commit(previous.verdicts).await?;
+    attempts.extend(previous.attempts);
     Ok(count as u64)
 }
 
-/// Returns the number of assets that were not skipped. An asset that fails does not stop the others.
+/// Results that are not stored yet.
+#[derive(Default)]
+struct EvaluatedBatch {
+    /// Number of assets that were not skipped.
+    count: usize,
+    verdicts: Vec<NewVerdict>,
+    attempts: Vec<(VerdictKey, Attempt)>,
+}
+
+/// An asset that fails does not stop the others.
 async fn evaluate_batch(
     services: &Services,
     current: &AccountInputs,
     batch: &[OutdatedAsset],
-    attempts: &mut Attempts,
-) -> Result<usize, Fault> {
+    attempts: &Attempts,
+) -> EvaluatedBatch {
     let all: Vec<_> = batch.iter().map(|outdated| evaluate(services, current, outdated)).collect();
-    let results: Vec<_> = stream::iter(all).buffered(services.evaluator.processors).collect().await;
+    let results: Vec<_> =
+        stream::iter(all).buffered(services.evaluator.processors + 1).collect().await;
 
     let mut count = 0;
     let mut verdicts = Vec::new();
@@ -222,16 +284,23 @@ async fn evaluate_batch(
         }
     }
 
-    services.evaluator.commit(verdicts).await?;
-    attempts.extend(new_attempts);
-    Ok(count)
+    EvaluatedBatch { count, verdicts, attempts: new_attempts }
 }
 
 async fn evaluate(
     Services { shared, evaluator, .. }: &Services,
-    AccountInputs { account, policy, .. }: &AccountInputs,
+    AccountInputs { account, policy, now, .. }: &AccountInputs,
     OutdatedAsset { asset, names, .. }: &OutdatedAsset,
 ) -> Result<Evaluated, Fault> {
+    let is_current = |(name, wanted): &(String, Inputs)| {
+        let read = |view: &dyn View| status(view, account, &asset.digest, &policy.id, name);
+        let stored = shared.handle.read(read).ok().flatten();
+        stored.is_some_and(|it| it.inputs == *wanted && it.is_valid_at(*now))
+    };
+    if names.iter().all(is_current) {
+        return Ok(Evaluated::Skipped);
+    }
+
     let Some(stored) = shared.handle.read(|view| asset.load(view, account))? else {
         return Ok(Evaluated::Skipped);
     };
@@ -250,7 +319,7 @@ async fn evaluate(
     }
 
     let tags: Vec<String> = names.iter().map(|(name, _)| name.clone()).collect();
-    Ok(Evaluated::Image(evaluator.reevaluate(image, &tags, policy).await?))
+    Ok(Evaluated::Image(evaluator.evaluate_tags(image, &tags, policy).await?))
 }
 
 /// Updates the alerts of tags that started or stopped to fail without a new verdict, for example

@@ -20,11 +20,10 @@ pub(super) struct OutdatedAsset {
     pub(super) asset: Arc<Asset>,
     /// Each name, with the inputs that its verdict should have.
     pub(super) names: Vec<(String, Inputs)>,
-    is_running: bool,
+    pub(super) is_running: bool,
 }
 
 pub(super) struct Scan {
-    /// Running assets come first.
     pub(super) outdated: Vec<OutdatedAsset>,
     /// Whether the findings table still lacks an asset.
     pub(super) is_partial: bool,
@@ -73,7 +72,6 @@ pub(super) async fn scan(
         }
     }
 
-    scan.outdated.sort_by_key(|it| !it.is_running);
     Ok(scan)
 }
 

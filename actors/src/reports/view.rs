@@ -175,10 +175,10 @@ pub(super) const FIELDS: &[Field<Row>] = &[
     field("state", "State", 11, |row| row.of(Finding::state)),
     field("reason", "Reason", 24, |row| row.of(Finding::reason)),
     field("first_seen", "First seen", 11, |row| {
-        row.of(|it| it.first_seen.map_or(Cell::Unknown, |first| Cell::Time(first.at.into())))
+        row.of(|it| it.first_seen.map_or(Cell::Unknown, |first| Cell::Time(first.at().into())))
     }),
     field("first_seen_estimated", "Estimated", 9, |row| {
-        row.of(|it| it.first_seen.map_or(Cell::Unknown, |first| Cell::Flag(first.is_estimate)))
+        row.of(|it| it.first_seen.map_or(Cell::Unknown, |first| Cell::Flag(first.is_estimate())))
     }),
     field("due", "Due", 11, |row| row.of(|it| it.due_at.map_or(Cell::Absent, Cell::Time))),
     field("origin", "Origin", 9, |row| row.of(Finding::origin)),
@@ -252,6 +252,7 @@ fn gaps(list: &FindingList, images_only: bool) -> Option<String> {
     gaps.extend(coverage.gaps.iter().map(|(gap, count)| format!("assets with {gap}: {count}")));
     let others = [
         ("no asset matches the view's filters", coverage.assets == 0),
+        ("the latest feed update is still being applied", coverage.is_updating),
         ("the labels of some images have not been read", coverage.lacks_details),
         ("sources and SBOMs require the listSources permission", images_only),
     ];

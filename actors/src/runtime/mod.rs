@@ -24,3 +24,4 @@ pub mod supervisor;
 pub(crate) mod task;
 pub(crate) mod tree;
 pub mod vault;
+mod zstd_contexts;

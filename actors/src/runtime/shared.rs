@@ -7,6 +7,7 @@ use crate::runtime::cache::Cache;
 use crate::runtime::delta;
 use crate::runtime::running_references::RunningReferences;
 use crate::runtime::vault::Vault;
+use crate::runtime::zstd_contexts::{with_compressor, with_decompressor};
 use futures::future::BoxFuture;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::time::Timestamp;
@@ -15,7 +16,7 @@ use kedge_model::command::{Command, Response};
 use kedge_model::tokens::{Caller, NodeId};
 use kedge_registry::Client;
 use kedge_storage::blobs::{BlobDigest, BlobError, BlobWriter};
-use std::io::Read;
+use std::io::{Read as _, Write as _};
 use std::path::PathBuf;
 
 /// Handed to every actor and service.
@@ -142,7 +143,15 @@ impl Shared {
 
     /// Reads a document that was stored by [`Shared::put_document`] or as a delta.
     pub async fn get_document(&self, digest: Digest) -> Result<Vec<u8>, DocumentError> {
-        let packed = self.get_blob(digest).await?;
+        self.unpack_document(digest, self.get_blob(digest).await?).await
+    }
+
+    /// Like [`Shared::get_document`], given the document's blob.
+    pub(crate) async fn unpack_document(
+        &self,
+        digest: Digest,
+        packed: Vec<u8>,
+    ) -> Result<Vec<u8>, DocumentError> {
         let Some(base) = delta::base_of(&packed).map(Digest::from_bytes) else {
             return blocking(move || decompress(digest, &packed)).await;
         };
@@ -166,24 +175,39 @@ fn plain(blob: BlobDigest) -> Digest {
 }
 
 pub(crate) fn compress(bytes: &[u8]) -> Vec<u8> {
-    // Level 3 is zstd's default.
-    zstd::encode_all(bytes, 3).expect("writing to memory cannot fail")
+    let packed = with_compressor(|context| {
+        let mut encoder = zstd::Encoder::with_context(Vec::new(), context);
+        encoder.write_all(bytes)?;
+        encoder.finish()
+    });
+    packed.expect("writing to memory cannot fail")
 }
 
 /// Like [`compress`], but faster for small input, because zstd sizes its tables for
 /// the input. The bytes differ, so equal documents from earlier releases would not share a blob.
 pub(crate) fn compress_sized(bytes: &[u8]) -> Vec<u8> {
-    let mut packed = zstd::bulk::compress(bytes, 3).expect("the buffer has the maximum size");
+    let mut packed = Vec::with_capacity(zstd::zstd_safe::compress_bound(bytes.len()));
+    with_compressor(|context| context.compress2(&mut packed, bytes))
+        .expect("the buffer has the maximum size");
     packed.shrink_to_fit();
     packed
 }
 
 pub(crate) fn decompress(digest: Digest, packed: &[u8]) -> Result<Vec<u8>, DocumentError> {
     use crate::limits::DOCUMENT_BYTES_MAX;
+    /// The size in a frame's header is not verified yet.
+    const RESERVED_BYTES_MAX: u64 = 4 << 20;
     let failed = |source| DocumentError::Decompress { digest, source };
-    let decoder = zstd::Decoder::new(packed).map_err(failed)?;
-    let mut bytes = Vec::new();
-    decoder.take(DOCUMENT_BYTES_MAX + 1).read_to_end(&mut bytes).map_err(failed)?;
+
+    // With room for the whole document, zstd needs no buffer of its own.
+    let size = zstd::zstd_safe::get_frame_content_size(packed).ok().flatten().unwrap_or(0);
+    let mut bytes = Vec::with_capacity(size.min(RESERVED_BYTES_MAX) as usize);
+    let read = with_decompressor(|context| {
+        let decoder = zstd::Decoder::with_context(packed, context);
+        decoder.take(DOCUMENT_BYTES_MAX + 1).read_to_end(&mut bytes)
+    });
+    read.map_err(failed)?;
+
     if bytes.len() as u64 > DOCUMENT_BYTES_MAX {
         return Err(DocumentError::TooLarge { digest, limit: DOCUMENT_BYTES_MAX });
     }

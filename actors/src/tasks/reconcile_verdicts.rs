@@ -7,7 +7,7 @@ use crate::services::Services;
 pub(super) const TASK: Task<Services> = Task {
     name: "reconcile_verdicts",
     interval: RECONCILE_INTERVAL,
-    runs_on: RunsOn::Leader,
+    runs_on: RunsOn::Members,
     is_eager: true,
     failure: "failed to re-evaluate outdated verdicts",
     run: |services| Box::pin(async move { services.reconciler.run(&services).await }),

@@ -8,7 +8,9 @@ use clap::Parser;
 use kedge_artifact::advisory::{Epss, Fix, FixState, Scope, SeverityRank};
 use kedge_artifact::digest::Digest;
 use kedge_artifact::enrichment::Enrichment;
-use kedge_artifact::finding::{Coverage, Finding, MatchEvidence, MatchRule, Matches, Risk};
+use kedge_artifact::finding::{
+    Coverage, Finding, MatchEvidence, MatchRule, Matches, PackageFinding, Risk,
+};
 use kedge_artifact::image::{FileEntry, FileKind};
 use kedge_artifact::package::{Package, PackageDetails, PackageId, PackageKind};
 use kedge_artifact::sbom::{Generator, SBOM_SCHEMA, Sbom, Target, TargetKind};
@@ -72,15 +74,13 @@ fn finding(index: usize, package: &Package) -> Finding {
     let id = format!("CVE-2030-{index:05}");
     let score = [0.01, 0.2, 0.9][index % 3];
     let is_fixed = index.is_multiple_of(2);
-    Finding {
+    let shared = PackageFinding {
         aliases: Vec::new(),
         cves: vec![id.clone()],
-        package: package.id.clone(),
         package_kind: package.kind,
         package_name: package.name.clone(),
         package_version: package.version.clone(),
         purl: package.purl.clone(),
-        path: format!("/usr/lib/{}", package.name),
         severity: SeverityRank::ALL[index % 6],
         severities: Vec::new(),
         fix: Fix {
@@ -98,7 +98,6 @@ fn finding(index: usize, package: &Package) -> Finding {
         epss: Some(Epss { score, percentile: score, date: NOW }),
         kev: None,
         risk: Risk::default(),
-        vex: None,
         why: MatchEvidence {
             rule: MatchRule::Ecosystem,
             searched_name: String::new(),
@@ -110,6 +109,12 @@ fn finding(index: usize, package: &Package) -> Finding {
             assumed: String::new(),
         },
         vulnerability: id,
+    };
+    Finding {
+        package: package.id.clone(),
+        path: format!("/usr/lib/{}", package.name),
+        vex: None,
+        shared: shared.into(),
     }
 }
 

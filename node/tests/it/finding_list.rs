@@ -9,6 +9,7 @@ mod refresh;
 mod reports;
 mod retention;
 mod triage;
+mod updates;
 mod weekly;
 
 use fixture::{Fixture, Upload, column, get, list, python_image, upload};
@@ -245,7 +246,8 @@ async fn an_asset_without_vulnerability_data_is_incomplete() {
     fixture.add_image("team/alpine", &alpine.build()).await;
     let page = fixture.list("").await;
     let coverage = json!({
-        "assets": 2, "checked": 2, "incomplete": 1, "pending": 0, "not_analyzed": 0, "failed": 0
+        "assets": 2, "checked": 2, "incomplete": 1, "pending": 0, "not_analyzed": 0, "failed": 0,
+        "updating": false
     });
     assert_eq!(page["coverage"], coverage);
     assert!(!warnings(&page).is_subset(&known_warnings), "{page}");

@@ -7,22 +7,60 @@ use crate::problem::Problem;
 use crate::time::Timestamp;
 use crate::vex::Remark;
 use serde::{Deserialize, Serialize};
+use std::cmp::Ordering;
+use std::ops::{Deref, DerefMut};
+use std::sync::Arc;
 
-/// One vulnerability in one package.
+/// One vulnerability in one package of an asset. It dereferences to its [`PackageFinding`], which
+/// is copied on write.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Finding {
+    pub package: PackageId,
+    pub path: String,
+    /// The newest applicable VEX statement.
+    pub vex: Option<Remark>,
+    pub shared: Arc<PackageFinding>,
+}
+
+impl Finding {
+    /// Compares findings in the order that [`Matches`] guarantees.
+    #[must_use]
+    pub fn order(&self, other: &Self) -> Ordering {
+        let by_severity = other.severity.cmp(&self.severity);
+        by_severity
+            .then_with(|| self.vulnerability.cmp(&other.vulnerability))
+            .then_with(|| self.package_name.cmp(&other.package_name))
+            .then_with(|| self.package.cmp(&other.package))
+    }
+}
+
+impl Deref for Finding {
+    type Target = PackageFinding;
+
+    fn deref(&self) -> &PackageFinding {
+        &self.shared
+    }
+}
+
+impl DerefMut for Finding {
+    fn deref_mut(&mut self) -> &mut PackageFinding {
+        Arc::make_mut(&mut self.shared)
+    }
+}
+
+/// The part of a finding that is the same in every asset with the package.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct PackageFinding {
     /// Of all records that are aliases of each other, the ID of the preferred record.
     pub vulnerability: String,
     /// Every other ID of the same vulnerability, sorted.
     pub aliases: Vec<String>,
     /// All CVE IDs among the finding's ID, its aliases and its upstream IDs, sorted.
     pub cves: Vec<String>,
-    pub package: PackageId,
     pub package_kind: PackageKind,
     pub package_name: String,
     pub package_version: String,
     pub purl: String,
-    pub path: String,
     /// Severity of the preferred rating. The order of preference is vendor, then CVSS 4, 3.1, 3.0
     /// and 2.
     pub severity: SeverityRank,
@@ -41,12 +79,10 @@ pub struct Finding {
     /// Set if any of `cves` is in the KEV catalog.
     pub kev: Option<Kev>,
     pub risk: Risk,
-    /// The newest applicable VEX statement.
-    pub vex: Option<Remark>,
     pub why: MatchEvidence,
 }
 
-impl Finding {
+impl PackageFinding {
     /// Returns the ID that lists and texts show.
     #[must_use]
     pub fn display_id(&self) -> &String {

@@ -22,7 +22,7 @@ pub struct Evaluation {
     pub engine: String,
     pub action: Action,
     pub at: Timestamp,
-    /// Blob of the details (JSON).
+    /// Blob of the details (JSON). It may be a delta of the details of the history's first entry.
     pub details: Digest,
 }
 

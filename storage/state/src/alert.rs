@@ -4,6 +4,8 @@
 //! From `ONE_PER_IMAGE_LEVEL` on, the failing tags of an image share one alert. It is stored under
 //! one of the tags, and moves to another when that tag no longer fails with the image.
 
+mod bases;
+
 use crate::apply::{Result, Work, reject};
 use crate::event::{self, Draft};
 use crate::row::checks as at;
@@ -27,6 +29,7 @@ use kedge_storage::kv::{View, prefix_end};
 
 rows! {
     Alert => Alerts, 1, "alert", [Alert::blobs];
+    bases::Bases => AlertBases, 1, "alert bases", [bases::Bases::blobs];
 }
 
 type Read<T> = std::result::Result<T, StateError>;
@@ -324,6 +327,8 @@ fn record_alert_event(
 }
 
 fn put(work: &mut Work<'_, '_>, alert: &Alert) -> Result<()> {
+    bases::protect(work, alert)?;
+
     let place = at::alert(&alert.account, alert.closed.is_some(), alert.number);
     Ok(row::put(&mut work.txn, place, alert)?)
 }
@@ -361,7 +366,8 @@ fn close(work: &mut Work<'_, '_>, alert: Alert, closed: Closed) -> Result<Alert>
         let prefix = at::alerts(&alert.account, true).build();
         let end = prefix_end(&prefix);
         let oldest = work.txn.range(&prefix, end.as_deref(), true, 1).map_err(StateError::from)?;
-        for (key, _) in oldest {
+        for (key, value) in oldest {
+            bases::release(work, &value)?;
             work.txn.delete(key).map_err(StateError::from)?;
             count -= 1;
         }

@@ -17,7 +17,7 @@ use kedge_model::message;
 use kedge_model::rejection::RejectionCode;
 use kedge_model::subscription::SubscriptionKind;
 use kedge_model::tokens::{AccountName, Epoch, JobId};
-use kedge_storage::kv::View;
+use kedge_storage::kv::{View, prefix_end};
 
 type Read<T> = std::result::Result<T, StateError>;
 
@@ -175,6 +175,20 @@ pub fn history(
 ) -> Read<Vec<Evaluation>> {
     let prefix = at::evaluations(account, digest, tag, policy);
     row::all(view, &prefix)
+}
+
+/// Returns an image's oldest evaluation for a tag and policy. It is deleted only with the image, so
+/// the details of later evaluations can be deltas of its details.
+pub fn first(
+    view: &dyn View,
+    account: &AccountName,
+    digest: &Digest,
+    tag: &str,
+    policy: &str,
+) -> Read<Option<Evaluation>> {
+    let prefix = at::evaluations(account, digest, tag, policy).build();
+    let oldest = view.range(&prefix, prefix_end(&prefix).as_deref(), true, 1)?;
+    oldest.first().map(|(_, value)| row::decode(value)).transpose()
 }
 
 /// Returns an image's newest evaluation for a tag and policy.

@@ -13,14 +13,14 @@
 //! Numbers are little-endian. The index is derived data and may be deleted. The code that stores it
 //! is responsible for checking its integrity.
 
+use super::blocks::{Block, BlockCache, Row};
 use super::summary::{NameKind, Summary, UnusableReason, UnusableStatementGroup, short_name};
-use super::{Error, Links, Statement, Status, read_each};
+use super::{Error, Links, Statement, read_each};
 use crate::limits::{VEX_STATEMENTS, VEX_STATEMENTS_PER_VULNERABILITY};
 use kedge_artifact::digest::Digest;
 use kedge_artifact::time::Timestamp;
 use kedge_artifact::vex::{StatementError, StatementSource};
 use kedge_sha256::Sha256;
-use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, HashMap};
 use std::fmt;
 use std::ops::Range;
@@ -42,30 +42,6 @@ const BLOCK_STATEMENTS: usize = 64;
 /// whole.
 const BLOCK_STATEMENTS_MAX: usize = 4_096;
 const BLOCK_BYTES_MAX: usize = 1 << 20;
-
-/// A statement whose strings are replaced by string table indexes.
-#[derive(Debug, Clone, Serialize, Deserialize)]
-struct Row {
-    #[serde(rename = "v")]
-    vulnerabilities: Vec<u32>,
-    #[serde(rename = "p")]
-    products: Vec<u32>,
-    #[serde(rename = "c")]
-    subcomponents: Vec<u32>,
-    #[serde(rename = "s")]
-    status: Status,
-    /// Justification, text, author, document.
-    #[serde(rename = "t")]
-    texts: [u32; 4],
-    #[serde(rename = "a")]
-    at: Option<i64>,
-}
-
-#[derive(Default, Serialize, Deserialize)]
-struct Block {
-    texts: Vec<String>,
-    rows: Vec<Row>,
-}
 
 /// A table of interned strings.
 #[derive(Default)]
@@ -280,6 +256,7 @@ fn key(id: &str) -> u64 {
 #[derive(Clone)]
 pub struct Index {
     bytes: Vec<u8>,
+    decoded: Arc<BlockCache>,
     table: Range<usize>,
     summary: Summary,
 }
@@ -352,7 +329,7 @@ impl Index {
         let table_bytes = number(&bytes, end).unwrap_or_default() as usize;
         let summary_bytes = number(&bytes, end + 8).unwrap_or_default() as usize;
         let table = end - summary_bytes - table_bytes..end - summary_bytes;
-        Ok(Self { bytes, table, summary })
+        Ok(Self { bytes, decoded: Arc::default(), table, summary })
     }
 
     /// Opens the output of [`Index::bytes`]. Returns `None` if it has another version or is
@@ -369,7 +346,7 @@ impl Index {
         let table_end = end.checked_sub(summary_bytes)?;
         let table = table_end.checked_sub(table_bytes).filter(|start| *start >= HEADER_BYTES)?;
         let summary = serde_json::from_slice(&bytes[table_end..end]).ok()?;
-        Some(Self { bytes, table: table..table_end, summary })
+        Some(Self { bytes, decoded: Arc::default(), table: table..table_end, summary })
     }
 
     /// Returns the serialized index.
@@ -383,17 +360,25 @@ impl Index {
         &self.summary
     }
 
-    /// Returns the blocks with statements about a vulnerability.
-    fn blocks(&self, key: u64) -> impl Iterator<Item = Option<Block>> {
+    /// Returns false if no statement is about the vulnerability. Reads no block.
+    #[must_use]
+    pub fn may_be_about(&self, vulnerability: &str) -> bool {
+        self.table_rows(key(vulnerability)).next().is_some()
+    }
+
+    fn table_rows(&self, key: u64) -> impl Iterator<Item = &[u8; ROW_BYTES]> {
         let (rows, _) = self.bytes[self.table.clone()].as_chunks::<ROW_BYTES>();
         let first = rows.partition_point(|row| number(row, 0) < Some(key));
-        let same = rows[first..].iter().take_while(move |row| number(*row, 0) == Some(key));
-        same.map(|row| {
+        rows[first..].iter().take_while(move |row| number(*row, 0) == Some(key))
+    }
+
+    /// Returns the blocks with statements about a vulnerability.
+    fn blocks(&self, key: u64) -> impl Iterator<Item = Option<Arc<Block>>> {
+        self.table_rows(key).map(|row| {
             let offset = usize::try_from(number(row, 8)?).ok()?;
             let length = u32::from_le_bytes([row[16], row[17], row[18], row[19]]) as usize;
             let packed = self.bytes.get(offset..offset.checked_add(length)?)?;
-            let unpacked = zstd::stream::decode_all(packed).ok()?;
-            serde_json::from_slice(&unpacked).ok()
+            self.decoded.get(offset, packed)
         })
     }
 }
@@ -405,7 +390,7 @@ fn number(bytes: &[u8], offset: usize) -> Option<u64> {
 
 /// A block's strings, with the cached result of `is_known` for each.
 struct NameFilter<'a> {
-    texts: Vec<String>,
+    texts: &'a [String],
     known: Vec<Option<bool>>,
     is_known: &'a dyn Fn(&str) -> bool,
 }
@@ -433,15 +418,16 @@ impl StatementSource for Index {
         let mut found = Vec::new();
         for block in self.blocks(key(vulnerability)) {
             let damaged = || StatementError("the index of a VEX document is damaged".to_owned());
-            let Block { texts, rows } = block.ok_or_else(damaged)?;
+            let block = block.ok_or_else(damaged)?;
+            let Block { texts, rows } = &*block;
             let named = |text: &String| text.eq_ignore_ascii_case(vulnerability);
             let own: Vec<bool> = texts.iter().map(named).collect();
             let known = vec![None; texts.len()];
             let mut texts = NameFilter { texts, known, is_known };
-            let about = |row: &Row| {
+            let about = |row: &&Row| {
                 row.vulnerabilities.iter().any(|id| own.get(*id as usize).is_some_and(|own| *own))
             };
-            for row in rows.into_iter().filter(about) {
+            for row in rows.iter().filter(about) {
                 let products = texts.filter(&row.products);
                 let parts = texts.filter(&row.subcomponents);
                 if products.is_empty() || (parts.is_empty() && !row.subcomponents.is_empty()) {

@@ -5,6 +5,7 @@
 //! that is identified in another way (a CPE, a URL) matches no package. [`Index`] stores a parsed
 //! document for lookups, and its `Summary` counts the unusable statements.
 
+mod blocks;
 mod csaf;
 mod cyclonedx;
 mod index;

@@ -9,6 +9,7 @@
 //! follows dependencies to the project's own packages. `attached` adds the statements of the image's
 //! vendor, which apply only if the user's own sources have none.
 
+pub(crate) mod adjust;
 mod applications;
 pub(crate) mod attached;
 mod identity;
@@ -101,27 +102,14 @@ impl<'a> Statements<'a> {
         if options.vex.is_empty() && options.attached_vex.is_empty() {
             return None;
         }
-        let digests = sbom.target.manifest.iter().chain(&sbom.target.config);
-        let subjects = options.attached_vex.iter().map(|document| &document.subject);
-        let digests = digests.chain(subjects).map(ToString::to_string);
+
+        let subjects = options.attached_vex.iter().map(|document| document.subject.to_string());
+        let products = own_products(sbom).chain(subjects).chain(options.products.iter().cloned());
+        let (target, target_identities) = target(products.collect());
+
         let packages: HashMap<_, _> =
             sbom.packages.iter().map(|package| (&package.id, package)).collect();
-        let mut containers: HashMap<&PackageId, Vec<&PackageId>> = HashMap::new();
-        for edge in &sbom.relationships {
-            let is_container = match edge.kind {
-                RelationshipKind::Contains => true,
-                RelationshipKind::DependsOn => packages.get(&edge.from).is_some_and(is_go_program),
-            };
-            if is_container {
-                containers.entry(&edge.to).or_default().push(&edge.from);
-            }
-        }
-        let described = sbom.problems.iter().filter(|problem| problem.code == SBOM_DESCRIBES);
-        let products = options.products.iter().chain(described.map(|problem| &problem.place));
-        let mut target: Vec<String> = digests.chain(products.cloned()).collect();
-        let target_identities: Vec<Identity> =
-            target.iter().filter_map(|name| Identity::parse(name)).collect();
-        target.extend(target_identities.iter().filter_map(Identity::digest).map(str::to_owned));
+        let containers = containers(sbom, &packages);
         Some(Self {
             sources: &options.vex,
             attached: &options.attached_vex,
@@ -158,23 +146,28 @@ impl<'a> Statements<'a> {
     /// the finding groups several CVEs and the group has no statement, each CVE needs one.
     pub(crate) fn about(
         &mut self,
-        finding: &Finding,
         same: &[String],
+        cves: &[String],
         package: &'a Package,
     ) -> Option<Remark> {
+        // Parsing the package's names is slow, and most vulnerabilities have no statement.
+        if same.iter().chain(cves).all(|id| self.statements_by_id(id).is_empty()) {
+            return None;
+        }
+
         let around = self.around(package);
         let whole = match self.newest(same.iter(), &around) {
             Some((true, own)) => return Some(own),
             attached => attached.map(|(_, remark)| remark),
         };
-        if finding.cves.len() < 2 {
+        if cves.len() < 2 {
             return whole;
         }
         let of_cve = |cve| match self.newest([cve].into_iter(), &around) {
             Some((true, own)) => Some(own),
             attached => whole.clone().or(attached.map(|(_, remark)| remark)),
         };
-        let each: Option<Vec<Remark>> = finding.cves.iter().map(of_cve).collect();
+        let each: Option<Vec<Remark>> = cves.iter().map(of_cve).collect();
         // The most cautious status applies to the group.
         each?.into_iter().max_by_key(|remark| caution(remark.status))
     }
@@ -290,6 +283,37 @@ impl<'a> Statements<'a> {
     }
 }
 
+/// Returns the digests and package URLs by which an SBOM identifies its target.
+fn own_products(sbom: &Sbom) -> impl Iterator<Item = String> {
+    let digests = sbom.target.manifest.iter().chain(&sbom.target.config);
+    let described = sbom.problems.iter().filter(|problem| problem.code == SBOM_DESCRIBES);
+    digests.map(ToString::to_string).chain(described.map(|problem| problem.place.clone()))
+}
+
+/// Parses the names of a target, and adds the digests in its package URLs.
+fn target(mut names: Vec<String>) -> (Vec<String>, Vec<Identity>) {
+    let identities: Vec<Identity> = names.iter().filter_map(|name| Identity::parse(name)).collect();
+    names.extend(identities.iter().filter_map(Identity::digest).map(str::to_owned));
+    (names, identities)
+}
+
+fn containers<'a>(
+    sbom: &'a Sbom,
+    packages: &HashMap<&'a PackageId, &'a Package>,
+) -> HashMap<&'a PackageId, Vec<&'a PackageId>> {
+    let mut containers: HashMap<&PackageId, Vec<&PackageId>> = HashMap::new();
+    for edge in &sbom.relationships {
+        let is_container = match edge.kind {
+            RelationshipKind::Contains => true,
+            RelationshipKind::DependsOn => packages.get(&edge.from).is_some_and(is_go_program),
+        };
+        if is_container {
+            containers.entry(&edge.to).or_default().push(&edge.from);
+        }
+    }
+    containers
+}
+
 fn is_go_program(package: &&Package) -> bool {
     package.kind == PackageKind::Go
         && matches!(package.details, PackageDetails::Go { main: true, .. })
@@ -323,7 +347,7 @@ fn remark(statement: &Statement) -> Remark {
 }
 
 /// Returns the suppression rule and reason if a statement suppresses the match.
-pub(crate) fn suppression(remark: &Remark) -> Option<(&'static str, String)> {
+fn suppression(remark: &Remark) -> Option<(&'static str, String)> {
     let (rule, what) = match remark.status {
         Status::NotAffected => ("vex_not_affected", "not affected"),
         Status::Fixed => ("vex_fixed", "fixed"),

@@ -1,6 +1,7 @@
 //! A prefilter with the hashed names in an SBOM. Most statements in a large document are about
 //! other products and need no full comparison.
 
+use kedge_artifact::package::Package;
 use kedge_artifact::sbom::Sbom;
 use std::collections::HashSet;
 
@@ -10,10 +11,7 @@ pub(super) struct Names(HashSet<u64>);
 impl Names {
     pub(super) fn of(sbom: &Sbom, target: &[String]) -> Self {
         let mut names = HashSet::new();
-        for package in &sbom.packages {
-            names.extend(numbers(&package.purl));
-            names.extend(package.source.as_ref().map(|source| number(source.name.as_bytes())));
-        }
+        names.extend(sbom.packages.iter().flat_map(of_package));
         names.extend(target.iter().flat_map(|name| numbers(name)));
         Self(names)
     }
@@ -24,9 +22,15 @@ impl Names {
     }
 }
 
+/// Returns the hashes of a package and of its source package.
+pub(super) fn of_package(package: &Package) -> impl Iterator<Item = u64> {
+    let source = package.source.as_ref().map(|source| number(source.name.as_bytes()));
+    numbers(&package.purl).chain(source)
+}
+
 /// Returns a name's candidate hashes. There may be several because the start of the version is
 /// ambiguous: the `@` of the npm scope in `pkg:npm/@x/left` looks like the start of a version.
-fn numbers(name: &str) -> impl Iterator<Item = u64> {
+pub(super) fn numbers(name: &str) -> impl Iterator<Item = u64> + use<> {
     let plain = name.split(['?', '#']).next().unwrap_or(name).trim_end_matches('/');
     let without = plain.rsplit_once('@').map_or(plain, |(name, _)| name);
     let last = |text: &str| {

@@ -1,6 +1,7 @@
 //! Incremental matching gives the same result as a full run.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use kedge_artifact::advisory::{SeverityRank, SeverityScheme};
 use kedge_artifact::package::Package;
@@ -102,6 +103,47 @@ proptest! {
         let matching = Matching { sbom: &sbom, source: &new, options: &options, cache: &shelf };
         prop_assert_eq!(matching.find_again(&earlier, &touched), Some(whole));
     }
+
+    #[test]
+    fn the_result_does_not_depend_on_earlier_sboms(
+        rows in prop::collection::vec(code(), 0..24),
+        images in prop::collection::vec(
+            (prop::collection::vec((0..3usize, 0..4usize, 0..4usize), 1..16), any::<bool>()),
+            2..6,
+        ),
+    ) {
+        let feed = data(&rows, &BTreeSet::from([0]));
+        let shared = AdvisoryCache::new();
+
+        for (codes, by_cve) in images {
+            let sbom = sbom(distro("debian", "12"), packages(&codes));
+            let options = MatchOptions { by_cve, ..MatchOptions::default() };
+            let with = |cache| {
+                let matching = Matching { sbom: &sbom, source: &feed, options: &options, cache };
+                (matching.find(), matching.cves_to_rate())
+            };
+
+            let empty = AdvisoryCache::new();
+            prop_assert_eq!(with(&shared), with(&empty));
+        }
+    }
+}
+
+#[test]
+fn equal_packages_share_their_findings_and_keep_their_own_ids() {
+    let feed = feed(vec![row("npm", "left-pad", "GHSA-1")]);
+    let options = MatchOptions::default();
+    let cache = AdvisoryCache::new();
+
+    let [first, second] = ["first", "second"].map(|id| {
+        let mut package = package(Npm, "left-pad", "1.0.0");
+        package.id.0 = id.to_owned();
+        let sbom = sbom(None, vec![package]);
+        Matching { sbom: &sbom, source: &feed, options: &options, cache: &cache }.find().findings
+    });
+
+    assert!(Arc::ptr_eq(&first[0].shared, &second[0].shared));
+    assert_eq!(second[0].package.0, "second");
 }
 
 #[test]

@@ -307,7 +307,7 @@ fn the_end_of_a_range_is_not_a_fix_if_the_advisory_has_none() {
     let unfixed = row("npm", "x", "GHSA-1").range(None, Some("2.0.0"), None);
     let feed = feed(vec![unfixed.state(FixState::NotFixed)]);
     let run = |version| matches(None, vec![package(PackageKind::Npm, "x", version)], &feed);
-    let fix = run("1.0.0").findings.remove(0).fix;
+    let fix = run("1.0.0").findings[0].fix.clone();
     assert_eq!((fix.state, fix.versions.len()), (FixState::NotFixed, 0));
     assert!(run("2.0.0").findings.is_empty());
 }

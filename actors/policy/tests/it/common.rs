@@ -11,7 +11,9 @@ use kedge_artifact::extras::{
     Account, AlteredFile, AnalyzerState, ContentMatch, Extras, FileChange, MalwareFinding,
     MalwareOutcome, MalwareScan, Password, Pattern, RetrievedFile, SecretFinding, State, analyzer,
 };
-use kedge_artifact::finding::{Coverage, Finding, MatchEvidence, MatchRule, Matches, Risk};
+use kedge_artifact::finding::{
+    Coverage, Finding, MatchEvidence, MatchRule, Matches, PackageFinding, Risk,
+};
 use kedge_artifact::image::{FileEntry, FileKind};
 use kedge_artifact::package::{Package, PackageDetails, PackageId, PackageKind};
 use kedge_artifact::sbom::{Generator, SBOM_SCHEMA, Sbom, Target, TargetKind};
@@ -83,16 +85,14 @@ pub(crate) fn finding(
     rank: SeverityRank,
 ) -> Finding {
     let package = package(kind, name, "1.0", path);
-    Finding {
+    let shared = PackageFinding {
         vulnerability: id.into(),
         aliases: vec![],
         cves: vec![id.into()],
-        package: package.id,
         package_kind: kind,
         package_name: name.into(),
         package_version: "1.0".into(),
         purl: package.purl,
-        path: path.into(),
         severity: rank,
         severities: vec![],
         fix: Fix::default(),
@@ -105,7 +105,6 @@ pub(crate) fn finding(
         epss: None,
         kev: None,
         risk: Risk::default(),
-        vex: None,
         why: MatchEvidence {
             rule: MatchRule::Ecosystem,
             searched_name: name.into(),
@@ -116,7 +115,8 @@ pub(crate) fn finding(
             related: vec![],
             assumed: String::new(),
         },
-    }
+    };
+    Finding { package: package.id, path: path.into(), vex: None, shared: shared.into() }
 }
 
 pub(crate) fn file(path: &str, mode: u32, content: Option<&[u8]>) -> FileEntry {

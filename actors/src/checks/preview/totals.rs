@@ -28,10 +28,9 @@ impl PreviewTotals {
                 let row = preview.left_out.entry(reason);
                 row.or_insert(LeftOut { count: 0, example: name }).count += 1;
             }
-            Outcome::Evaluated { compared, tag, is_older } => {
+            Outcome::Evaluated { compared, tag } => {
                 preview.looked_at_count += 1;
                 preview.incomplete_count += u64::from(compared.is_incomplete);
-                preview.older_data_count += u64::from(is_older);
                 let gap_change = compared.gap_change;
                 if preview.gaps.len() < PREVIEW_CHANGES_MAX {
                     preview.gaps.extend(gap_change.clone().map(|it| (tag.clone(), digest, it)));
@@ -63,7 +62,6 @@ impl PreviewTotals {
         own.image_count += more.image_count;
         own.looked_at_count += more.looked_at_count;
         own.incomplete_count += more.incomplete_count;
-        own.older_data_count += more.older_data_count;
         own.newly.iter_mut().zip(more.newly).for_each(|(own, more)| *own += more);
         for (reason, more) in more.left_out {
             let row = own.left_out.entry(reason);

@@ -7,11 +7,14 @@ use crate::estate::facts::Facts;
 use crate::estate::stored_verdict::{self, StoredVerdict};
 use crate::images::results::gap_count;
 use crate::images::version::is_outdated;
+use crate::limits::WAIVER_REPOSITORIES_MAX;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::image::Platform;
 use kedge_artifact::text::wildcard;
 use kedge_artifact::time::Timestamp;
+use kedge_artifact::vex::image_products;
 use kedge_assess::Name;
+use kedge_matcher::name_hashes;
 use kedge_model::asset::StoredAsset;
 use kedge_model::exception::Scope;
 use kedge_model::image::{AnalysisState, Image};
@@ -319,6 +322,29 @@ impl Asset {
     pub(in crate::estate) fn exception_repositories(&self) -> impl Iterator<Item = String> {
         let host = if self.kind == AssetKind::Sbom { "/" } else { "" };
         self.repositories.iter().map(move |name| format!("{host}{name}"))
+    }
+
+    /// Returns [`Self::waiver_repositories`] as an exception names them. Only an exception for any
+    /// repository applies to an image that is in very many.
+    pub(super) fn exception_names(&self) -> Vec<String> {
+        let own = self.waiver_repositories();
+        if own.is_empty() || own.len() > WAIVER_REPOSITORIES_MAX {
+            return vec!["/".to_owned()];
+        }
+
+        let host = if self.kind == AssetKind::Sbom { "/" } else { "" };
+        own.iter().map(|name| format!("{host}{name}")).collect()
+    }
+
+    /// Returns the [`name_hashes`] by which a statement can refer to the asset's names and digests.
+    pub(super) fn product_hashes(&self) -> Vec<u64> {
+        let mut products = vec![self.digest.to_string(), self.inputs.parent.to_string()];
+        for name in &self.repositories {
+            let split = name.split_once('/').filter(|_| self.kind != AssetKind::Sbom);
+            let (host, repository) = split.unwrap_or(("", name));
+            products.extend(image_products(host, repository, None, Some(&self.digest)));
+        }
+        products.iter().flat_map(|name| name_hashes(name)).collect()
     }
 
     /// Returns false if an exception with this scope cannot apply to the asset.

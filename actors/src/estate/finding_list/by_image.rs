@@ -218,11 +218,14 @@ impl Estate {
             Some(image) => Box::new(image),
             None => {
                 let mut sources = self.all_sources(account).await?.into_iter();
-                Box::new(sources.find(|it| it.digest() == digest).ok_or_else(super::deleted)?)
+                Box::new(
+                    sources.find(|it| it.digest() == digest).ok_or_else(super::loader::deleted)?,
+                )
             }
         };
         let statements = self.matcher.statements(&*stored, None).await?;
-        let matches = self.match_stored(&*stored, Some(Arc::clone(data)), statements).await?;
+        let loader = self.loader(account);
+        let matches = loader.matches(&*stored, Some(Arc::clone(data)), statements).await?;
 
         let mut result = ImageHits { gaps: gaps(&matches).collect(), ..ImageHits::default() };
         for record in stated(&matches.findings, &matches.suppressed).map(Record::new) {

@@ -2,14 +2,14 @@
 
 use super::asset::Asset;
 use super::bases;
-use super::bulk::{self, IndexMatches};
-use super::coverage::gaps;
+use super::batch::MatchBatch;
 use super::dates::DateReader;
 use super::details::{self, Details};
+use super::feed_update::{FeedChanges, FeedUpdate};
 use super::filter::AssetFilter;
+use super::from_index::{IndexMatcher, IndexMatches};
 use super::inputs::MatchInputs;
 use super::overlay::Overlay;
-use super::record::{Record, stated};
 use super::table::Table;
 use super::teams::Teams;
 use super::titles::Titles;
@@ -21,9 +21,7 @@ use crate::estate::lists::WALK_SHARE;
 use crate::limits::INDEX_RETRY;
 use crate::runtime::fault::Fault;
 use kedge_artifact::digest::Digest;
-use kedge_artifact::finding::Matches;
 use kedge_artifact::time::Timestamp;
-use kedge_assess::PartlyClosed;
 use kedge_estate::{Index, Numbers};
 use kedge_feeds::dataset::Dataset;
 use kedge_model::source::Source;
@@ -56,16 +54,20 @@ pub(super) struct Cache {
     pub(super) now: Timestamp,
     /// The images whose labels were read since the last update.
     relabeled: Numbers,
-    /// The ID and build time of the generation.
-    pub(super) generation: Option<(String, Timestamp)>,
-    pub(super) inputs: MatchInputs,
+    pub(super) inputs: Arc<MatchInputs>,
+    /// Set while the table has the previous generation.
+    pub(super) feed_update: Option<FeedUpdate>,
+    /// Whether the stored table was looked for.
+    pub(super) is_restored: bool,
+    /// The earliest time at which the table is stored again.
+    pub(super) next_save: Arc<parking_lot::Mutex<Option<Instant>>>,
     /// The version of the images, the sources, and the policy and revision of their verdicts in the
     /// table.
     assets: (Option<Arc<()>>, Vec<Source>, (String, u64)),
     /// The sources, converted.
     sources: Vec<Arc<Asset>>,
     /// The unchecked assets that the index cannot provide findings for.
-    individual: Numbers,
+    needing_sbom: Numbers,
     last_failure: Option<Instant>,
 }
 
@@ -86,16 +88,15 @@ fn source_assets(
 }
 
 impl Cache {
-    /// Drops the findings that are out of date. Blocks.
+    /// Applies the changes to assets and statements. Blocks.
     pub(super) fn update(
         &mut self,
         indexer: &Indexer,
         account: &AccountName,
-        data: Option<&Dataset>,
         vex: Arc<Statements>,
     ) -> Result<(), Fault> {
         indexer.refresh_policy(account)?;
-        let inputs = MatchInputs::read(&indexer.shared, account, vex)?;
+        let inputs = self.inputs.reread(&indexer.shared, account, vex)?;
         let handle = &indexer.shared.handle;
         let sources = handle.read(|view| source::list(view, account))?;
         let policy = handle.read(|view| active_policy(view, account))?;
@@ -104,19 +105,11 @@ impl Cache {
         if !are_sources_same {
             self.sources = handle.read(|view| source_assets(view, &sources, &revision.0))?;
         }
-        let generation =
-            data.map(|data| (data.manifest().generation.clone(), data.manifest().built));
-        if generation != self.generation || inputs.affects_all(&self.inputs) {
-            self.table.clear_findings();
-            (self.titles, self.dates, self.individual) = Default::default();
-            self.generation = generation;
-        }
-        let affected = inputs.affected_assets(&self.inputs, &self.table);
-        self.table.invalidate(&affected);
-        self.inputs = inputs;
+
         if self.last_failure.take_if(|at| at.elapsed() >= INDEX_RETRY).is_some() {
             self.table.failed.clear();
         }
+
         let inventory = indexer.inventory.read();
         let images = inventory.of(account);
         let version = images.map(|images| Arc::clone(&images.version));
@@ -127,7 +120,89 @@ impl Cache {
             self.table.set_assets(images.into_iter().flat_map(|it| it.assets.values()).chain(own));
             self.assets = (version, sources, revision);
         }
+        drop(inventory);
+
+        self.set_inputs(inputs);
         Ok(())
+    }
+
+    fn set_inputs(&mut self, inputs: Arc<MatchInputs>) {
+        let earlier = std::mem::replace(&mut self.inputs, inputs);
+        if Arc::ptr_eq(&earlier, &self.inputs) {
+            return;
+        }
+        if earlier.corrections != self.inputs.corrections {
+            return self.reset(self.table.data.clone());
+        }
+
+        let changes = self.inputs.changes_since(&earlier);
+        let annotated = changes.annotated_images.iter().filter_map(|it| self.table.number(it));
+        let mut outdated: Numbers = annotated.collect();
+        if changes.has_statements() {
+            outdated |= self.table.affected_individuals(&changes);
+            self.needing_sbom |= self.table.readjust(&changes, &self.inputs);
+        }
+        self.table.invalidate(&outdated);
+    }
+
+    /// Drops all findings, and cancels a feed update.
+    pub(super) fn reset(&mut self, data: Option<Arc<Dataset>>) {
+        self.table.clear_findings();
+        self.table.data = data;
+        self.feed_update = None;
+        (self.titles, self.dates, self.needing_sbom) = Default::default();
+    }
+
+    /// Switches to the active generation if that needs no matching. Returns the generation if the
+    /// caller must start a [`FeedUpdate`].
+    pub(super) fn follow(&mut self, active: Option<Arc<Dataset>>) -> Option<Arc<Dataset>> {
+        let identity = |data: &Option<Arc<Dataset>>| {
+            data.as_ref().map(|it| (it.manifest().generation.clone(), it.manifest().built))
+        };
+        let has_failed = self.feed_update.as_ref().is_some_and(FeedUpdate::has_failed);
+
+        if self.feed_update.is_some() && !has_failed {
+            None
+        } else if identity(&self.table.data) == identity(&active) && !has_failed {
+            // A repair opens the same generation again.
+            self.table.data = active;
+            None
+        } else if has_failed || active.is_none() || self.table.checked.is_empty() {
+            self.reset(active);
+            None
+        } else {
+            active
+        }
+    }
+
+    /// Completes a feed update that was prepared with `inputs`. Blocks.
+    pub(super) fn apply(&mut self, changes: FeedChanges, data: Arc<Dataset>, inputs: &MatchInputs) {
+        let FeedChanges { rows, gaps, rematched, mut batch } = changes;
+        let table = &mut self.table;
+
+        // The results are for the assets as they were when the update began.
+        let stable = std::mem::take(&mut table.stable);
+        table.invalidate(&((&table.checked - &stable) | (rematched & &stable)));
+        table.failed.clear();
+        batch.individual &= &stable;
+        batch.shared.retain(|number, _| stable.contains(*number));
+        batch.failed.retain(|number, _| stable.contains(*number));
+
+        table.rate(data);
+        self.needing_sbom |= table.replace_rows(rows, gaps.is_some(), &self.inputs);
+        if let Some(mut gaps) = gaps {
+            gaps.values_mut().for_each(|assets| *assets &= &table.checked);
+            table.gaps = gaps;
+        }
+        self.add(batch);
+
+        // Individual assets may have new findings that a newer statement is about.
+        if !std::ptr::eq(inputs, &*self.inputs) {
+            let outdated = self.table.affected_individuals(&self.inputs.changes_since(inputs));
+            self.table.invalidate(&outdated);
+        }
+        self.table.compact();
+        self.titles = Titles::default();
     }
 
     /// Updates everything that is derived from the assets. Blocks.
@@ -192,34 +267,46 @@ impl Cache {
     }
 
     /// Takes as many findings as possible from the index, and returns the next assets to match
-    /// individually. Blocks.
+    /// through their SBOMs. Blocks.
     pub(super) fn fill(
         &mut self,
         indexer: &Indexer,
         account: &AccountName,
-        data: &Dataset,
         filter: &AssetFilter,
-    ) -> Result<Vec<Arc<Asset>>, Fault> {
+    ) -> Result<Vec<(u32, Arc<Asset>)>, Fault> {
+        let Some(data) = self.table.data.clone() else { return Ok(Vec::new()) };
         let pending = self.pending(&self.needed(filter));
-        let images = self.bulk_candidates(&pending);
+        let images = self.index_candidates(&pending);
+
         // During a rebuild, every query would find new images in the index and wait for them. They
         // are added in the background instead.
         let mut waiting = match indexer.is_rebuilding(Some(account)) {
             true => images,
-            false => self.fill_from_index(&indexer.index, data, images)?,
+            false => self.fill_from_index(&indexer.index, &data, images)?,
         };
         // Indexing is much faster than matching each image. A few images may be unreadable, and
         // that must be reported.
         if waiting.len() <= ASSETS_AT_A_TIME as u64 {
             waiting.clear();
         }
+
         let next = (pending - waiting - &self.table.checked).into_iter().take(ASSETS_AT_A_TIME);
-        Ok(next.map(|number| Arc::clone(self.table.asset(number))).collect())
+        Ok(self.numbered(next))
     }
 
     /// Returns the pending images in `scope` whose findings the index may provide.
-    pub(super) fn bulk_candidates(&self, scope: &Numbers) -> Numbers {
-        (self.pending(scope) & &self.table.sets.images) - &self.individual
+    pub(super) fn index_candidates(&self, scope: &Numbers) -> Numbers {
+        let images = (self.pending(scope) & &self.table.sets.images) - &self.needing_sbom;
+        self.table.subset(&images, |asset| !self.inputs.has_own_inputs(asset))
+    }
+
+    pub(super) fn numbered(&self, numbers: impl Iterator<Item = u32>) -> Vec<(u32, Arc<Asset>)> {
+        numbers.map(|number| (number, Arc::clone(self.table.asset(number)))).collect()
+    }
+
+    pub(super) fn indexed(&self, index: &Index, images: &Numbers) -> Numbers {
+        let is_indexed = |content: Digest| index.number(content.as_bytes()).is_some();
+        self.table.subset(images, |it| it.inputs.content.is_some_and(is_indexed))
     }
 
     /// Returns the images that are not indexed yet.
@@ -229,53 +316,32 @@ impl Cache {
         data: &Dataset,
         images: Numbers,
     ) -> Result<Numbers, Fault> {
-        let is_indexed = |content: Digest| index.number(content.as_bytes()).is_some();
-        let indexed = self.table.subset(&images, |it| it.inputs.content.is_some_and(is_indexed));
+        let indexed = self.indexed(index, &images);
         let few = (self.table.asset_count() / WALK_SHARE).min(ASSETS_AT_A_TIME as u64);
         if indexed.len() > few {
-            let documents = bulk::documents(&self.table, index, &indexed);
-            let found = IndexMatches::find(index, data, &self.inputs.corrections, documents)?;
-            self.insert_bulk(index, found, &indexed);
+            let assets = self.numbered(indexed.iter());
+            let found = IndexMatcher::new(index, data, &self.inputs, &assets).match_all()?;
+            self.add_from_index(found);
         }
         Ok(images - indexed)
     }
 
-    /// Stores matches that were found with this cache's generation and corrections. Blocks.
-    pub(super) fn insert_bulk(&mut self, index: &Index, found: IndexMatches, scope: &Numbers) {
-        let images = self.bulk_candidates(scope);
-        self.individual |= found.insert_into(&mut self.table, index, &self.inputs, &images);
+    /// Adds matches that were found with this cache's generation and corrections. Blocks.
+    pub(super) fn add_from_index(&mut self, mut found: IndexMatches) {
+        let mut shared = std::mem::take(&mut found.batch.shared);
+        let with_go = found.take_go_matches(&shared);
+        shared.retain(|number, _| !with_go.contains(*number));
+
+        self.needing_sbom |= found.incomplete | with_go;
+        self.add(MatchBatch { shared, ..found.batch });
     }
 
-    /// Stores the result of matching one asset.
-    pub(super) fn insert(
-        &mut self,
-        asset: &Asset,
-        result: Result<(Arc<Matches>, PartlyClosed), Fault>,
-    ) {
-        let Some(number) = self.table.number(&asset.digest) else { return };
-        self.individual.remove(number);
-        let (matches, partly_closed) = match result {
-            Ok(matches) => matches,
-            Err(fault) => {
-                self.table.failed.insert(number, fault.message);
-                self.last_failure.get_or_insert_with(Instant::now);
-                return;
-            }
-        };
-        let all = stated(&matches.findings, &matches.suppressed);
-        let records: Vec<_> =
-            all.map(|it| (Record::new(it), partly_closed.open_under(it.0))).collect();
-        // An exception made during matching could be withdrawn before the next update notices it. The
-        // asset therefore stays pending until the update has seen it.
-        if !records.iter().all(|(record, _)| self.inputs.can_explain(asset, record)) {
-            return;
+    /// Blocks.
+    pub(super) fn add(&mut self, batch: MatchBatch) {
+        if !batch.failed.is_empty() {
+            self.last_failure.get_or_insert_with(Instant::now);
         }
-        for (record, open_under) in records {
-            self.table.insert(record, Numbers::from([number]), open_under);
-        }
-        for gap in gaps(&matches) {
-            self.table.gaps.entry(gap).or_default().insert(number);
-        }
-        self.table.checked.insert(number);
+        self.needing_sbom |= self.table.add_batch(batch, &self.inputs);
+        self.needing_sbom -= &self.table.checked;
     }
 }

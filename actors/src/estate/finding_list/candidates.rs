@@ -2,19 +2,23 @@
 
 use super::bases;
 use super::cache::Cache;
+use super::dates::FirstSeen;
 use super::details::{Origin, Origins};
 use super::query::{FindingQuery, Grouping};
 use super::record::State;
 use super::table::{Entry, Table};
 use crate::checks::decisions::ActiveDecision;
-use kedge_artifact::time::Timestamp;
 use kedge_estate::Numbers;
 use kedge_model::decision::{Action, UNASSIGNED};
 use kedge_model::first_seen::FindingKey;
 use kedge_model::triage::DAY_MS;
 use std::borrow::Cow;
 use std::collections::{HashMap, HashSet};
+use std::ops::Range;
 use std::sync::Arc;
+
+/// An entry is filtered with a mask if at least one in this many of its findings is selected.
+const MASKED_SHARE: u64 = 4;
 
 /// The findings of one entry that pass the filters, except possibly the filter by state, and that
 /// have the same state.
@@ -26,16 +30,50 @@ pub(super) struct Candidate<'a> {
     /// The decision that caused the state.
     pub(super) decision: Option<&'a Arc<ActiveDecision>>,
     pub(super) count: u64,
+    /// Whether `within` includes all assets that have the entry.
+    is_whole: bool,
+    /// `within` by asset number, if filtering the entry with it is faster than an intersection.
+    mask: Option<&'a [bool]>,
     pub(super) is_selected: bool,
 }
 
 impl Candidate<'_> {
     pub(super) fn assets(&self) -> Numbers {
-        &self.entry.copies[0] & &*self.within
+        self.assets_without_copy().into_owned()
+    }
+
+    pub(super) fn assets_without_copy(&self) -> Cow<'_, Numbers> {
+        let all = &self.entry.copies[0];
+        if self.is_whole { Cow::Borrowed(all) } else { Cow::Owned(all & &*self.within) }
     }
 
     pub(super) fn is_in_any(&self, assets: &Numbers) -> bool {
-        self.entry.is_in_any(assets) && !(&self.entry.copies[0] & assets).is_disjoint(&self.within)
+        self.entry.is_in_any(assets)
+            && (self.is_whole || !self.assets_without_copy().is_disjoint(assets))
+    }
+
+    /// Calls `visit` with the asset and the first-seen time of each finding.
+    #[inline]
+    pub(super) fn for_each_finding(&self, mut visit: impl FnMut(u32, FirstSeen)) {
+        let Entry { dates, copies, .. } = self.entry;
+        let mut remaining = &copies[1..];
+        if self.is_whole {
+            for (asset, first_seen) in dates.all() {
+                visit(*asset, *first_seen);
+            }
+        } else if let Some(mask) = self.mask {
+            for (asset, first_seen) in dates.all().iter().filter(|(it, _)| mask[*it as usize]) {
+                visit(*asset, *first_seen);
+            }
+        } else {
+            remaining = copies;
+        }
+
+        for set in remaining {
+            for (asset, first_seen) in dates.of(&(set & &*self.within)) {
+                visit(asset, first_seen);
+            }
+        }
     }
 }
 
@@ -44,6 +82,12 @@ pub(super) struct Selector<'a> {
     pub(super) cache: &'a Cache,
     pub(super) query: &'a FindingQuery,
     pub(super) scope: Numbers,
+    /// See [`Table::padded`].
+    padded_scope: Numbers,
+    /// By asset number.
+    is_in_scope: Vec<bool>,
+    /// Whether the scope includes every asset that has findings.
+    has_all_assets: bool,
     pub(super) origins: Origins<'a>,
     /// The query's text in lowercase, and the assets in `scope` whose name contains it.
     text: Option<(String, Numbers)>,
@@ -82,7 +126,7 @@ impl<'a> Selector<'a> {
         let text = query.findings.text.as_deref().map(|text| {
             let text = text.to_lowercase();
             let named = table.subset(&scope, |asset| asset.has_name_with(&text));
-            (text, named)
+            (text, table.padded(&named))
         });
         let is_fixed = query.findings.selects(State::Fixed);
         let unfixed = is_fixed.then(|| unfixed(table, &query.assets.current(table)));
@@ -90,13 +134,37 @@ impl<'a> Selector<'a> {
         let [base, compared] =
             [query.assets.base, query.assets.absent_from].map(|it| table.number(&it?));
         let excluded = compared.map(|image| bases::keys(table, image)).unwrap_or_default();
-        Self { cache, query, scope, origins, text, titled, findings, base, excluded, unfixed }
+
+        let selector = Self {
+            cache,
+            query,
+            scope: Numbers::new(),
+            padded_scope: Numbers::new(),
+            is_in_scope: Vec::new(),
+            has_all_assets: false,
+            origins,
+            text,
+            titled,
+            findings,
+            base,
+            excluded,
+            unfixed,
+        };
+        selector.with_scope(scope)
+    }
+
+    pub(super) fn with_scope(self, scope: Numbers) -> Self {
+        let table = &self.cache.table;
+        let has_all_assets = table.checked.is_subset(&scope);
+        let is_in_scope = table.mask(&scope);
+        Self { padded_scope: table.padded(&scope), is_in_scope, has_all_assets, scope, ..self }
     }
 
     pub(super) fn candidates(&self) -> Vec<Candidate<'_>> {
-        let (filter, mut candidates) = (&self.query.findings, Vec::new());
+        let filter = &self.query.findings;
+        let mut candidates = Vec::with_capacity(self.cache.table.entries.len());
         for entry in self.cache.table.entries.iter().filter(|entry| filter.matches(&entry.record)) {
-            let Some(mut open) = self.within(entry).filter(|it| entry.is_in_any(it)) else {
+            let Some(mut open) = self.within(entry).filter(|_| !entry.copies.is_empty()) else {
                 continue;
             };
             let state = if self.unfixed.is_some() { State::Fixed } else { entry.record.state };
@@ -120,7 +188,7 @@ impl<'a> Selector<'a> {
     /// Returns the assets in which the entry passes the filters that do not depend on its state.
     fn within(&self, entry: &Entry) -> Option<Cow<'_, Numbers>> {
         let (record, filter) = (&entry.record, &self.query.findings);
-        if self.excluded.contains(&entry.key) {
+        if !self.excluded.is_empty() && self.excluded.contains(&entry.key) {
             return None;
         }
         let mut within = Cow::Borrowed(match &self.text {
@@ -129,7 +197,7 @@ impl<'a> Selector<'a> {
             {
                 named
             }
-            Some(_) | None => &self.scope,
+            Some(_) | None => &self.padded_scope,
         });
         match &self.query.rows {
             Some((Grouping::Vulnerability, rows)) => rows.contains(&record.id).then_some(())?,
@@ -153,10 +221,9 @@ impl<'a> Selector<'a> {
             );
         }
         if filter.seen_after.is_some() || filter.seen_before.is_some() {
-            within = Cow::Owned(seen(entry, &own(&within)?, |at| {
-                filter.seen_after.is_none_or(|after| at >= after)
-                    && filter.seen_before.is_none_or(|before| at < before)
-            }));
+            let start = filter.seen_after.map_or(FirstSeen::EARLIEST, FirstSeen::not_before);
+            let end = filter.seen_before.map_or(FirstSeen::LATEST, FirstSeen::not_before);
+            within = seen(entry, within, start..end);
         }
         if let Some(assignee) = &filter.assignee {
             within = Cow::Owned(self.assigned(entry, own(&within)?, assignee));
@@ -191,6 +258,12 @@ impl<'a> Selector<'a> {
         days.filter(|_| state == State::Open).map(|days| i64::from(days) * DAY_MS)
     }
 
+    /// Returns the first-seen time before which a finding is overdue.
+    pub(super) fn overdue_before(&self, entry: &Entry, state: State) -> FirstSeen {
+        let limit = self.target_ms(entry, state).map(|target| self.cache.now.plus_ms(-target));
+        limit.map_or(FirstSeen::EARLIEST, FirstSeen::not_before)
+    }
+
     /// Builds a candidate from the findings with one state. Returns `None` if there are none.
     fn candidate<'s>(
         &'s self,
@@ -201,29 +274,48 @@ impl<'a> Selector<'a> {
     ) -> Option<Candidate<'s>> {
         let filter = &self.query.findings;
         if let Some(overdue) = filter.overdue {
-            let limit = self.target_ms(entry, state).map(|target| self.cache.now.plus_ms(-target));
-            let is_overdue = |at| limit.is_some_and(|limit| at < limit);
-            let assets = &entry.copies[0] & &*within;
-            within = Cow::Owned(seen(entry, &assets, |at| is_overdue(at) == overdue));
+            let limit = self.overdue_before(entry, state);
+            let period =
+                if overdue { FirstSeen::EARLIEST..limit } else { limit..FirstSeen::LATEST };
+            within = seen(entry, within, period);
         }
         if filter.decision.is_some_and(|id| !self.is_covered(entry, &mut within, id)) {
             return None;
         }
-        let (count, is_selected) = (entry.count_in(&within), filter.selects(state));
-        (count > 0).then_some(Candidate { entry, within, state, decision, count, is_selected })
+
+        let total: u64 = entry.copies.iter().map(Numbers::len).sum();
+        let is_scope = std::ptr::eq(&*within, &self.padded_scope);
+        let count = if is_scope && self.has_all_assets { total } else { entry.count_in(&within) };
+        (count > 0).then_some(Candidate {
+            entry,
+            within,
+            state,
+            decision,
+            count,
+            is_whole: count == total,
+            mask: (is_scope && count * MASKED_SHARE >= total).then_some(&self.is_in_scope),
+            is_selected: filter.selects(state),
+        })
     }
 
     /// Narrows `within` to the assets in which an active decision covers the entry.
     fn is_covered(&self, entry: &Entry, within: &mut Cow<'_, Numbers>, id: u64) -> bool {
-        *within = Cow::Owned(self.cache.overlay.covered_by(id, &entry.record) & &**within);
+        *within = Cow::Owned(self.cache.overlay.covered_by(id, entry) & &**within);
         !within.is_empty()
     }
 }
 
-/// Returns the assets in which the entry's first-seen time passes `accept`.
-fn seen(entry: &Entry, assets: &Numbers, accept: impl Fn(Timestamp) -> bool) -> Numbers {
-    let found = entry.dates.of(assets).filter(|(_, first)| accept(first.at.into()));
-    Numbers::from_sorted_iter(found.map(|(asset, _)| asset)).expect("a set is iterated in order")
+/// Narrows `within` to the assets in which the entry was first seen during a period.
+fn seen<'a>(entry: &Entry, within: Cow<'a, Numbers>, period: Range<FirstSeen>) -> Cow<'a, Numbers> {
+    let all = entry.dates.all();
+    let count = all.iter().filter(|(_, first_seen)| period.contains(first_seen)).count();
+    if count == all.len() {
+        return within;
+    }
+
+    let during = all.iter().filter(|(_, first_seen)| period.contains(first_seen)).take(count);
+    let assets = Numbers::from_sorted_iter(during.map(|(asset, _)| *asset));
+    Cow::Owned(assets.expect("the dates are sorted by asset") & &*within)
 }
 
 /// Returns the assets in which no finding counts as fixed, because they are current or a current

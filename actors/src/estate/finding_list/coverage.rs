@@ -46,9 +46,12 @@ pub(super) fn verdict_gap_text(code: &str) -> String {
 /// Describes the reasons why an asset's matches may lack findings.
 pub(super) fn gaps(matches: &Matches) -> impl Iterator<Item = String> {
     matches.problems.iter().filter_map(|problem| {
-        let is_truncated = problem.is_gap() && TRUNCATED.contains(&problem.code.as_str());
-        gap_text(problem).or_else(|| is_truncated.then(|| problem.message.clone()))
+        gap_text(problem).or_else(|| is_truncation(problem).then(|| problem.message.clone()))
     })
+}
+
+pub(super) fn is_truncation(problem: &Problem) -> bool {
+    problem.is_gap() && TRUNCATED.contains(&problem.code.as_str())
 }
 
 /// Counts of the assets that a query selected.
@@ -64,6 +67,8 @@ pub struct AssetCoverage {
     pub failed: u64,
     /// Whether the filters or team rules need the labels or base of an image that was not read.
     pub lacks_details: bool,
+    /// Whether the findings are still those of the previous generation.
+    pub is_updating: bool,
     /// Why assets are incomplete, with the number of assets for each cause.
     pub gaps: Vec<(String, u64)>,
     /// The name and error of one failed asset.
@@ -95,6 +100,7 @@ impl AssetCoverage {
             failed: failed.len() as u64,
             lacks_details: cache.needs_details(filter)
                 && !(cache.details.missing.is_empty() && cache.details.unreadable.is_empty()),
+            is_updating: cache.feed_update.is_some(),
             gaps: gaps.into_iter().map(|(gap, assets)| (gap, assets.len())).collect(),
             failure: failed.first().map(describe),
             images: IndexCoverage {

@@ -2,7 +2,7 @@
 
 use super::asset::Asset;
 use super::record::Record;
-use super::table::Table;
+use super::table::{FEW_ASSETS, Table};
 use crate::limits::{NEW_REPOSITORY_MS, REPOSITORIES_AT_A_TIME};
 use crate::runtime::shared::Shared;
 use kedge_artifact::time::Timestamp;
@@ -17,14 +17,38 @@ use std::collections::HashMap;
 /// Number of items that are scanned before a binary search.
 const NEAR: usize = 24;
 
-/// When a finding was first seen. The derived order puts the earliest first.
+/// When a finding was first seen. The order puts the earliest first, and a recorded time before an
+/// equal estimate. It is one number, because queries compare millions of them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct FirstSeen {
-    pub at: Seconds,
-    pub is_estimate: bool,
-}
+pub struct FirstSeen(u32);
 
 impl FirstSeen {
+    pub(super) const EARLIEST: Self = Self(0);
+    pub(super) const LATEST: Self = Self(u32::MAX);
+
+    /// 31 bits of seconds reach from 2001 to 2069.
+    const FIRST_SECOND: i64 = 1_000_000_000;
+
+    pub(super) fn new(at: Timestamp, is_estimate: bool) -> Self {
+        let seconds = (at.0 / 1000 - Self::FIRST_SECOND).clamp(0, i32::MAX.into());
+        Self((seconds as u32) << 1 | u32::from(is_estimate))
+    }
+
+    /// Returns the lowest value whose time is not before `time`.
+    pub(super) fn not_before(time: Timestamp) -> Self {
+        Self::new(time.plus_ms(999), false)
+    }
+
+    #[must_use]
+    pub fn at(self) -> Seconds {
+        Timestamp((Self::FIRST_SECOND + i64::from(self.0 >> 1)) * 1000).into()
+    }
+
+    #[must_use]
+    pub const fn is_estimate(self) -> bool {
+        self.0 & 1 == 1
+    }
+
     /// Returns the time for a finding that has no sighting. In a tracked repository, it is new.
     /// Otherwise it has existed since the asset was added or the vulnerability was published.
     pub(super) fn unrecorded(
@@ -34,18 +58,34 @@ impl FirstSeen {
         now: Timestamp,
     ) -> Self {
         if is_tracked || asset.added_at > now.plus_ms(-NEW_REPOSITORY_MS) {
-            return Self { at: now.into(), is_estimate: false };
+            return Self::new(now, false);
         }
         let since = asset.added_at.max(record.published.unwrap_or_default());
-        Self { at: since.min(now).into(), is_estimate: true }
+        Self::new(since.min(now), true)
     }
 }
 
-/// The first-seen times of one record, sorted by asset. May include assets that no longer have it.
+/// The first-seen times of one record, sorted by asset. When a query runs, they are exactly those of
+/// the assets that have the record.
 #[derive(Debug, Default)]
 pub(super) struct Dates(Vec<(u32, FirstSeen)>);
 
 impl Dates {
+    pub(super) fn all(&self) -> &[(u32, FirstSeen)] {
+        &self.0
+    }
+
+    pub(super) fn remove(&mut self, assets: &Numbers) {
+        if assets.len() > FEW_ASSETS {
+            return self.0.retain(|(asset, _)| !assets.contains(*asset));
+        }
+        for asset in assets {
+            if let Ok(position) = self.0.binary_search_by_key(&asset, |(own, _)| *own) {
+                self.0.remove(position);
+            }
+        }
+    }
+
     /// Returns the time in each of the assets.
     pub(super) fn of<'a>(&'a self, assets: &'a Numbers) -> impl Iterator<Item = (u32, FirstSeen)> {
         let mut rest = self.0.as_slice();
@@ -59,12 +99,20 @@ impl Dates {
         })
     }
 
+    /// `dates` is sorted by asset.
     fn set(&mut self, dates: impl Iterator<Item = (u32, FirstSeen)>) {
         let sorted = self.0.len();
+        let mut next = 0;
         for (asset, date) in dates {
-            match self.0[..sorted].binary_search_by_key(&asset, |(own, _)| *own) {
-                Ok(position) => self.0[position].1 = date,
-                Err(_) => self.0.push((asset, date)),
+            if self.0[..sorted].get(next).is_none_or(|(own, _)| *own != asset) {
+                next += self.0[next..sorted].partition_point(|(own, _)| *own < asset);
+            }
+
+            if self.0[..sorted].get(next).is_some_and(|(own, _)| *own == asset) {
+                self.0[next].1 = date;
+                next += 1;
+            } else {
+                self.0.push((asset, date));
             }
         }
         if !self.0[sorted.saturating_sub(1)..].is_sorted() {
@@ -105,19 +153,33 @@ impl DateReader {
                 table.dated -= assets;
             }
         }
-        let undated: Vec<u32> = (&table.checked - &table.dated).into_iter().collect();
-        for assets in undated.chunks(REPOSITORIES_AT_A_TIME) {
-            date(table, shared, account, &assets.iter().collect())?;
+
+        let entries: Vec<usize> = table.undated.0.iter().copied().collect();
+        for assets in batches(&(&table.undated.1 & &table.dated)) {
+            date(table, shared, account, &assets, entries.iter().copied())?;
+        }
+        table.undated = Default::default();
+
+        for assets in batches(&(&table.checked - &table.dated)) {
+            date(table, shared, account, &assets, 0..table.entries.len())?;
+            table.dated |= assets;
         }
         Ok(())
     }
 }
 
+fn batches(assets: &Numbers) -> Vec<Numbers> {
+    let all: Vec<u32> = assets.iter().collect();
+    all.chunks(REPOSITORIES_AT_A_TIME).map(|batch| batch.iter().collect()).collect()
+}
+
+/// Sets the times of the entries at `positions` in these assets.
 fn date(
     table: &mut Table,
     shared: &Shared,
     account: &AccountName,
     numbers: &Numbers,
+    positions: impl Iterator<Item = usize>,
 ) -> Result<(), StateError> {
     let assets: Vec<_> = numbers.iter().map(|it| (it, table.asset(it).clone())).collect();
     let mut repositories: HashMap<&str, Option<Vec<Sighting>>> = HashMap::new();
@@ -131,18 +193,27 @@ fn date(
     let tracked = |asset: &Asset| -> Vec<&Vec<Sighting>> {
         asset.repositories.iter().filter_map(|name| repositories[name.as_str()].as_ref()).collect()
     };
-    let assets: HashMap<u32, _> =
-        assets.iter().map(|(number, asset)| (*number, (asset, tracked(asset)))).collect();
+    let mut by_number = vec![None; table.number_limit()];
+    for (number, asset) in &assets {
+        by_number[*number as usize] = Some((asset, tracked(asset)));
+    }
+
+    let numbers = &table.padded(numbers);
     let now = shared.now();
-    for entry in table.entries.iter_mut().filter(|entry| entry.is_in_any(numbers)) {
+    for position in positions {
+        let entry = &mut table.entries[position];
+        if !entry.is_in_any(numbers) {
+            continue;
+        }
+
         let (key, record) = (entry.key, &entry.record);
         let former_keys = LazyCell::new(|| record.former_keys().collect::<Vec<_>>());
         entry.dates.set((&entry.copies[0] & numbers).into_iter().map(|number| {
-            let (asset, tracked) = &assets[&number];
+            let (asset, tracked) = by_number[number as usize].as_ref().expect("it is in `numbers`");
             let under = |key: FindingKey| {
                 let in_each = tracked.iter().filter_map(|all| {
                     let found = all[all.binary_search_by_key(&key, |it| it.key).ok()?];
-                    Some(FirstSeen { at: found.first_seen, is_estimate: found.is_estimate })
+                    Some(FirstSeen::new(found.first_seen.into(), found.is_estimate))
                 });
                 in_each.min()
             };
@@ -155,7 +226,6 @@ fn date(
             (number, recorded.unwrap_or_else(unrecorded))
         }));
     }
-    table.dated |= numbers;
     Ok(())
 }
 
@@ -165,8 +235,7 @@ mod tests {
 
     #[test]
     fn dates_are_found_after_insertions_in_any_order() {
-        let at =
-            |second: i64| FirstSeen { at: Timestamp(second * 1000).into(), is_estimate: false };
+        let at = |second: i64| FirstSeen::new(Timestamp((2_000_000_000 + second) * 1000), false);
         let mut dates = Dates::default();
         dates.set([(5, at(5)), (9, at(9))].into_iter());
         dates.set([(2, at(2)), (5, at(50)), (12, at(12))].into_iter());

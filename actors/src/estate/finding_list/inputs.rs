@@ -1,20 +1,24 @@
-//! The inputs of an account that affect matching: VEX documents, corrections, exceptions and
+//! The inputs of an account that affect findings: VEX documents, corrections, exceptions and
 //! annotations.
 
 use super::asset::Asset;
-use super::record::{Record, State};
-use super::table::Table;
+use super::record::{Match, State};
 use crate::checks::vex::Statements;
 use crate::checks::{corrections, exceptions};
+use crate::estate::row::names_of;
 use crate::runtime::fault::Fault;
 use crate::runtime::shared::Shared;
 use kedge_artifact::digest::Digest;
+use kedge_artifact::package::Package;
 use kedge_artifact::time::Timestamp;
-use kedge_estate::Numbers;
+use kedge_artifact::vex::StatementSource;
+use kedge_feeds::vex::Index;
+use kedge_matcher::name_hashes;
 use kedge_model::annotation::Annotation;
 use kedge_model::correction::Correction;
 use kedge_model::exception::Exception;
 use kedge_model::tokens::AccountName;
+use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::Arc;
 
@@ -23,75 +27,190 @@ use std::sync::Arc;
 pub(super) struct MatchInputs {
     pub(super) vex: Arc<Statements>,
     pub(super) corrections: Vec<Correction>,
-    /// By ID.
-    pub(super) exceptions: HashMap<String, Exception>,
+    /// The package that each correction is limited to, if any.
+    corrected_names: Vec<Option<String>>,
+    pub(super) exceptions: Vec<Exception>,
+    /// Positions in `exceptions`, by uppercase vulnerability ID.
+    exception_positions: HashMap<String, Vec<usize>>,
     /// By image.
-    pub(super) annotations: HashMap<Digest, Vec<Annotation>>,
+    annotations: HashMap<Digest, Vec<Annotation>>,
+    /// Caches [`Self::vex_names`] for as long as the documents are unchanged.
+    vex_names: Arc<Mutex<HashMap<String, VexNames>>>,
+}
+
+/// The products and subcomponents of the VEX statements about one vulnerability ID.
+#[derive(Debug, Clone)]
+pub(super) enum VexNames {
+    NoStatement,
+    /// See [`name_hashes`].
+    Hashes(Arc<[u64]>),
+    /// There are too many statements to read them all.
+    Unknown,
+}
+
+/// The difference between two [`MatchInputs`], apart from corrections.
+pub(super) struct InputChanges {
+    /// By uppercase vulnerability ID.
+    exceptions: HashMap<String, Vec<Exception>>,
+    documents: Vec<Arc<Index>>,
+    pub(super) annotated_images: Vec<Digest>,
 }
 
 impl MatchInputs {
-    /// Reads the inputs that have not expired. Blocks.
-    pub(super) fn read(
+    /// Reads the inputs that have not expired. Returns `self` if they are unchanged. Blocks.
+    pub(super) fn reread(
+        self: &Arc<Self>,
         shared: &Shared,
         account: &AccountName,
         vex: Arc<Statements>,
-    ) -> Result<Self, Fault> {
+    ) -> Result<Arc<Self>, Fault> {
         let now = shared.now();
         let all = shared.handle.read(|view| kedge_state::annotation::of_account(view, account))?;
         let mut annotations: HashMap<Digest, Vec<Annotation>> = HashMap::new();
         for annotation in all.into_iter().filter(|annotation| annotation.is_active_at(now)) {
             annotations.entry(annotation.digest).or_default().push(annotation);
         }
-        let exceptions = exceptions::of_account(shared, account)?.into_iter();
-        let exceptions = exceptions.map(|it| (it.id.clone(), it)).collect();
-        Ok(Self {
+
+        let exceptions = exceptions::of_account(shared, account)?;
+        let corrections = corrections::of_account(shared, account)?;
+        let has_same_vex = vex.mark == self.vex.mark;
+        if has_same_vex
+            && exceptions == self.exceptions
+            && corrections == self.corrections
+            && annotations == self.annotations
+        {
+            return Ok(Arc::clone(self));
+        }
+
+        let mut exception_positions: HashMap<String, Vec<usize>> = HashMap::new();
+        for (position, exception) in exceptions.iter().enumerate() {
+            exception_positions.entry(id_of(exception)).or_default().push(position);
+        }
+
+        let corrected_name = |it: &Correction| corrections::rule(&it.rule).name().map(Into::into);
+        Ok(Arc::new(Self {
             vex,
-            corrections: corrections::of_account(shared, account)?,
+            corrected_names: corrections.iter().map(corrected_name).collect(),
+            corrections,
             exceptions,
+            exception_positions,
             annotations,
-        })
+            vex_names: if has_same_vex { Arc::clone(&self.vex_names) } else { Arc::default() },
+        }))
     }
 
     /// Returns when the next exception or annotation expires.
     pub(super) fn next_expiry(&self) -> Timestamp {
-        let exceptions = self.exceptions.values().filter_map(|it| it.expires_at);
+        let exceptions = self.exceptions.iter().filter_map(|it| it.expires_at);
         let annotations = self.annotations.values().flatten().filter_map(|it| it.expires_at);
         exceptions.chain(annotations).min().unwrap_or(Timestamp(i64::MAX))
     }
 
-    /// Returns false if none of these inputs can have caused the record's state in the asset.
-    pub(super) fn can_explain(&self, asset: &Asset, record: &Record) -> bool {
-        match record.state {
+    /// Returns true if an asset has inputs of its own, so that it cannot share matches.
+    pub(super) fn has_own_inputs(&self, asset: &Asset) -> bool {
+        asset.inputs.extended_support.is_some()
+            || asset.inputs.has_documents
+            || self.annotations.contains_key(&asset.digest)
+    }
+
+    /// Tests only the name, because the index lacks some fields that a correction may test.
+    pub(super) fn may_correct(&self, package: &Package) -> bool {
+        let is_named = |name: &String| names_of(package).any(|own| own == name);
+        self.corrected_names.iter().any(|name| name.as_ref().is_none_or(is_named))
+    }
+
+    /// Returns the sorted positions of the exceptions for a vulnerability.
+    pub(super) fn exceptions_for(&self, matched: &Match) -> Vec<usize> {
+        if self.exceptions.is_empty() {
+            return Vec::new();
+        }
+
+        let of_id = |id: &String| self.exception_positions.get(&id.to_ascii_uppercase());
+        let mut positions: Vec<usize> =
+            matched.ids().filter_map(of_id).flatten().copied().collect();
+        positions.sort_unstable();
+        positions.dedup();
+        positions
+    }
+
+    pub(super) fn vex_names(&self, id: &str) -> VexNames {
+        let documents = &self.vex.options.vex;
+        if documents.is_empty() {
+            return VexNames::NoStatement;
+        }
+        if let Some(known) = self.vex_names.lock().get(id) {
+            return known.clone();
+        }
+
+        let names = read_names(documents, id);
+        self.vex_names.lock().insert(id.to_owned(), names.clone());
+        names
+    }
+
+    /// Returns false if none of these inputs can have caused the state of a match in the asset.
+    pub(super) fn can_explain(&self, asset: &Asset, matched: &Match, state: State) -> bool {
+        match state {
             State::Open | State::Suppressed | State::Fixed => true,
-            State::Accepted => self.exceptions.values().any(|Exception { subject, .. }| {
-                record.is_about(&subject.vulnerability) && asset.may_be_in(&subject.scope)
-            }),
-            State::NotAffected => {
-                !self.vex.mark.is_empty()
-                    || asset.inputs.has_documents
-                    || self.annotations.contains_key(&asset.digest)
+            State::Accepted => {
+                let mut positions = self.exceptions_for(matched).into_iter();
+                positions.any(|it| asset.may_be_in(&self.exceptions[it].subject.scope))
             }
+            State::NotAffected => !self.vex.mark.is_empty() || self.has_own_inputs(asset),
         }
     }
 
-    /// Returns true if the change from `earlier` may affect the findings of any asset.
-    pub(super) fn affects_all(&self, earlier: &Self) -> bool {
-        self.vex.mark != earlier.vex.mark || self.corrections != earlier.corrections
-    }
+    pub(super) fn changes_since(&self, earlier: &Self) -> InputChanges {
+        let mut changes = InputChanges {
+            exceptions: HashMap::new(),
+            documents: self.vex.changed_documents(&earlier.vex),
+            annotated_images: Vec::new(),
+        };
 
-    /// Returns the assets that the changes to exceptions and annotations may affect.
-    pub(super) fn affected_assets(&self, earlier: &Self, table: &Table) -> Numbers {
-        let mut assets = Numbers::new();
         for (one, other) in [(self, earlier), (earlier, self)] {
-            let changed =
-                one.exceptions.values().filter(|it| other.exceptions.get(&it.id) != Some(it));
-            for Exception { subject, .. } in changed {
-                assets |= table.affected_by(&subject.vulnerability, &subject.scope);
+            let others: HashMap<_, _> = other.exceptions.iter().map(|it| (&it.id, it)).collect();
+            for exception in one.exceptions.iter().filter(|it| others.get(&it.id) != Some(it)) {
+                changes.exceptions.entry(id_of(exception)).or_default().push(exception.clone());
             }
+
             let images = one.annotations.iter();
             let changed = images.filter(|(image, all)| other.annotations.get(image) != Some(all));
-            assets.extend(changed.filter_map(|(image, _)| table.number(image)));
+            changes.annotated_images.extend(changed.map(|(image, _)| *image));
         }
-        assets
+        changes
     }
+}
+
+impl InputChanges {
+    pub(super) fn has_statements(&self) -> bool {
+        !(self.exceptions.is_empty() && self.documents.is_empty())
+    }
+
+    pub(super) fn exceptions_for<'a>(
+        &'a self,
+        matched: &'a Match,
+    ) -> impl Iterator<Item = &'a Exception> {
+        matched.ids().filter_map(|id| self.exceptions.get(&id.to_ascii_uppercase())).flatten()
+    }
+
+    /// Returns true if a VEX statement about the vulnerability was added or removed.
+    pub(super) fn has_vex_for(&self, matched: &Match) -> bool {
+        self.documents.iter().any(|document| matched.ids().any(|id| document.may_be_about(id)))
+    }
+}
+
+fn id_of(exception: &Exception) -> String {
+    exception.subject.vulnerability.to_ascii_uppercase()
+}
+
+fn read_names(documents: &[Arc<dyn StatementSource>], id: &str) -> VexNames {
+    let mut hashes = Vec::new();
+    for document in documents {
+        let Ok(statements) = document.about(id, &|_| true) else { return VexNames::Unknown };
+        let names = statements.iter().flat_map(|it| it.products.iter().chain(&it.subcomponents));
+        hashes.extend(names.flat_map(|name| name_hashes(name)));
+    }
+
+    hashes.sort_unstable();
+    hashes.dedup();
+    if hashes.is_empty() { VexNames::NoStatement } else { VexNames::Hashes(hashes.into()) }
 }

@@ -11,6 +11,7 @@ use kedge_artifact::digest::Digest;
 use kedge_assess::NameBits;
 use kedge_estate::Numbers;
 use kedge_model::decision::Scope;
+use kedge_policy::fingerprint::short_hash;
 use std::borrow::Cow;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -124,8 +125,8 @@ pub(super) struct Overlay {
     decisions: Arc<ActiveDecisions>,
     /// In the order of `decisions`.
     resolved: Vec<Resolved>,
-    /// Positions in `resolved`, by vulnerability ID.
-    positions: HashMap<String, Vec<usize>>,
+    /// Positions in `resolved`, by the hash of a vulnerability ID. Queries look up every entry.
+    positions: BTreeMap<u64, Vec<usize>>,
 }
 
 impl Overlay {
@@ -140,7 +141,7 @@ impl Overlay {
             self.positions.clear();
             for (position, decision) in decisions.all.iter().enumerate() {
                 for id in decision.coverage.vulnerabilities() {
-                    self.positions.entry(id.clone()).or_default().push(position);
+                    self.positions.entry(short_hash(id)).or_default().push(position);
                 }
             }
         }
@@ -167,8 +168,7 @@ impl Overlay {
         entry: &'a Entry,
     ) -> impl Iterator<Item = (&'a Arc<ActiveDecision>, Cow<'a, Numbers>)> {
         let record = &*entry.record;
-        let mut positions: Vec<usize> =
-            ids(record).filter_map(|id| self.positions.get(id)).flatten().copied().collect();
+        let mut positions: Vec<usize> = self.positions_for(entry).collect();
         positions.sort_unstable();
         positions.dedup();
 
@@ -179,6 +179,12 @@ impl Overlay {
         let all =
             alone.chain(together.into_iter().map(|(position, set)| (position, Cow::Owned(set))));
         all.map(|(position, set)| (&self.decisions.all[position], set))
+    }
+
+    fn positions_for(&self, entry: &Entry) -> impl Iterator<Item = usize> {
+        let [id, advisory] = entry.id_hashes;
+        let hashes = std::iter::once(id).chain((advisory != id).then_some(advisory));
+        hashes.filter_map(|hash| self.positions.get(&hash)).flatten().copied()
     }
 
     fn covered_together(&self, entry: &Entry, positions: &[usize]) -> BTreeMap<usize, Numbers> {
@@ -201,10 +207,10 @@ impl Overlay {
     }
 
     /// Returns the assets in which a decision covers the record under at least one name.
-    pub(super) fn covered_by(&self, id: u64, record: &Record) -> Numbers {
-        let mut positions = ids(record).filter_map(|id| self.positions.get(id)).flatten();
-        let position = positions.find(|position| self.decisions.all[**position].row.id == id);
-        let Some(resolved) = position.map(|position| &self.resolved[*position]) else {
+    pub(super) fn covered_by(&self, id: u64, entry: &Entry) -> Numbers {
+        let record = &*entry.record;
+        let position = self.positions_for(entry).find(|it| self.decisions.all[*it].row.id == id);
+        let Some(resolved) = position.map(|position| &self.resolved[position]) else {
             return Numbers::new();
         };
 

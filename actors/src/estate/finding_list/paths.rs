@@ -1,21 +1,20 @@
 //! Looks up the location of each finding on a page, which the table does not store.
 
+use super::loader::Loader;
 use super::record::Record;
 use super::row::FindingRow;
-use crate::estate::{Estate, off_thread};
+use crate::estate::off_thread;
 use crate::limits::INDEXED_AT_A_TIME;
 use crate::runtime::fault::Fault;
 use futures::StreamExt;
 use kedge_artifact::digest::Digest;
 use kedge_feeds::dataset::Dataset;
-use kedge_model::tokens::AccountName;
 use kedge_sbom::native::PackagePaths;
 use std::collections::HashMap;
 use std::sync::Arc;
 
 pub(super) struct PathLookup<'a> {
-    pub(super) estate: &'a Estate,
-    pub(super) account: &'a AccountName,
+    pub(super) loader: &'a Loader,
     pub(super) data: Option<Arc<Dataset>>,
     /// A correction can give a finding the name or version of another package in the SBOM.
     pub(super) has_corrections: bool,
@@ -35,15 +34,15 @@ impl PathLookup<'_> {
     async fn fill_asset(&self, rows: Vec<&mut FindingRow>) -> Result<(), Fault> {
         let asset = Arc::clone(&rows[0].asset);
         if !self.has_corrections {
-            let stored = self.estate.stored(self.account, &asset)?;
-            let sbom = self.estate.results.sbom_bytes(&*stored).await?;
+            let stored = self.loader.stored(&asset)?;
+            let sbom = self.loader.results.sbom_bytes(&*stored).await?;
             let records: Vec<_> = rows.iter().map(|row| Arc::clone(&row.record)).collect();
             if let Some(paths) = off_thread(move || Ok(unique_paths(&sbom, &records))).await? {
                 rows.into_iter().zip(paths).for_each(|(row, path)| row.path = path);
                 return Ok(());
             }
         }
-        let (matches, _) = self.estate.match_asset(self.account, &asset, self.data.clone()).await?;
+        let (matches, _) = self.loader.undecided(&asset, self.data.clone()).await?;
         for row in rows {
             row.path = row.record.path_in(&matches, row.copy).unwrap_or_default().to_owned();
         }

@@ -7,14 +7,15 @@ use super::bases::{self, BaseRow, IsNewerTag};
 use super::candidates::{Candidate, Selector};
 use super::counts::Tally;
 use super::filter::{AssetFilter, FindingFilter};
+use super::group::{Group, Grouper};
 use super::record::{Priority, Record};
-use super::row::{FindingRow, Group, RowBuilder};
+use super::row::{FindingRow, RowBuilder};
 use super::table::Entry;
 use kedge_artifact::advisory::SeverityRank;
 use kedge_artifact::time::Timestamp;
 use kedge_estate::Numbers;
 use std::cmp::{Ordering, Reverse};
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, HashSet};
 
 #[derive(Debug, Clone, Default)]
 pub struct FindingQuery {
@@ -82,7 +83,7 @@ pub struct FindingRows {
 
 /// The sort keys of a group.
 #[derive(Debug, Clone, Copy, Default)]
-struct Rank {
+pub(super) struct Rank {
     priority: Priority,
     severity: SeverityRank,
     epss: Option<u32>,
@@ -96,7 +97,7 @@ struct Rank {
 }
 
 impl Rank {
-    fn add(&mut self, record: &Record, is_running: bool, count: u64) {
+    pub(super) fn add(&mut self, record: &Record, is_running: bool, count: u64) {
         self.priority = self.priority.max(record.priority(is_running));
         self.severity = self.severity.max(record.severity);
         self.epss = self.epss.max(record.epss);
@@ -141,8 +142,10 @@ pub(super) fn run(selector: &Selector<'_>) -> FindingRows {
     let running = query.assets.running_assets(table) & &selector.scope;
     let (bases, base_count) =
         query.is_newer_tag.map(|it| bases::rows(selector, &candidates, it)).unwrap_or_default();
-    let rows = RowBuilder { selector, running, with_gaps: table.with_gaps() };
-    let pager = Pager { query, candidates, rows };
+    let grouper = Grouper::new(selector, &running);
+    let rows =
+        RowBuilder { selector, running: table.padded(&running), with_gaps: table.with_gaps() };
+    let pager = Pager { query, candidates, grouper, rows };
     let (mut rows, row_count) = match query.grouping {
         Grouping::Vulnerability => pager.by_key(|entry| entry.vulnerability),
         Grouping::Upgrade => pager.by_key(|entry| entry.package),
@@ -160,6 +163,7 @@ pub(super) fn run(selector: &Selector<'_>) -> FindingRows {
 struct Pager<'a> {
     query: &'a FindingQuery,
     candidates: Vec<Candidate<'a>>,
+    grouper: Grouper<'a>,
     rows: RowBuilder<'a>,
 }
 
@@ -186,9 +190,9 @@ impl<'a> Pager<'a> {
             true => self.rows.selector.target_ms(candidate.entry, candidate.state),
             false => Some(0),
         };
-        for (asset, first) in candidate.entry.dates.of(&candidate.assets()) {
-            visit(asset, offset.map(|offset| Timestamp::from(first.at).plus_ms(offset)));
-        }
+        candidate.for_each_finding(|asset, first_seen| {
+            visit(asset, offset.map(|offset| Timestamp::from(first_seen.at()).plus_ms(offset)));
+        });
     }
 
     /// Returns the groups on the requested page, in order. Sorts only as many as necessary.
@@ -204,7 +208,7 @@ impl<'a> Pager<'a> {
     }
 
     fn by_key(&self, key: fn(&Entry) -> usize) -> (Vec<FindingRow>, u64) {
-        let size = self.rows.selector.cache.table.entries.len();
+        let size = self.rows.selector.cache.table.group_count();
         let mut ranks: Vec<Option<(Rank, &Entry)>> = vec![None; size];
         for candidate in self.selected() {
             let entry = candidate.entry;
@@ -221,30 +225,46 @@ impl<'a> Pager<'a> {
         let page = self.page(groups, |a, b| {
             a.0.compare(&b.0, self.query.order).then_with(|| by_name(&a.1.record, &b.1.record))
         });
-        let mut groups: HashMap<usize, Group<'_>> =
-            page.iter().map(|(_, entry)| (key(entry), Group::default())).collect();
+
+        let mut positions = vec![usize::MAX; size];
+        let mut groups: Vec<Group<'_>> = Vec::new();
+        for (_, entry) in page {
+            positions[key(entry)] = groups.len();
+            groups.push(Group::default());
+        }
+
         for candidate in &self.candidates {
-            if let Some(group) = groups.get_mut(&key(candidate.entry)) {
-                self.rows.add(group, candidate, candidate.assets());
+            if let Some(group) = groups.get_mut(positions[key(candidate.entry)]) {
+                self.grouper.add(group, candidate);
             }
         }
-        let rows = page.iter().filter_map(|(_, entry)| self.rows.row(groups.remove(&key(entry))?));
-        (rows.collect(), row_count)
+        (groups.into_iter().filter_map(|group| self.rows.row(group)).collect(), row_count)
     }
 
     /// Returns the rank of each asset that has a selected finding.
     fn asset_ranks(&self) -> Vec<(u32, Rank)> {
-        let size = self.rows.selector.scope.max().map_or(0, |highest| highest as usize + 1);
-        let (mut ranks, mut is_running) = (vec![Rank::default(); size], vec![false; size]);
-        self.rows.running.iter().for_each(|number| is_running[number as usize] = true);
+        let mut ranks = vec![Rank::default(); self.grouper.is_running.len()];
+        let needs_all_keys = !matches!(self.query.order, RowOrder::Priority | RowOrder::Findings);
+
         for candidate in self.selected() {
-            let Candidate { entry, within, .. } = candidate;
-            for set in &entry.copies {
-                (set & &**within).iter().for_each(|number| {
-                    ranks[number as usize].add(&entry.record, is_running[number as usize], 1);
-                });
+            let record = &candidate.entry.record;
+            if needs_all_keys {
+                candidate
+                    .for_each_finding(|number, _| ranks[number as usize].add(record, false, 1));
+                self.visit_dates(candidate, |number, date| ranks[number as usize].add_date(date));
+                continue;
             }
-            self.visit_dates(candidate, |number, date| ranks[number as usize].add_date(date));
+
+            let priority = record.priority(false);
+            candidate.for_each_finding(|number, _| {
+                let rank = &mut ranks[number as usize];
+                rank.priority = rank.priority.max(priority);
+                rank.count += 1;
+            });
+        }
+
+        for (rank, is_running) in ranks.iter_mut().zip(&self.grouper.is_running) {
+            rank.priority = rank.priority.running_if(*is_running);
         }
         (0..).zip(ranks).filter(|(_, rank)| rank.count > 0).collect()
     }
@@ -256,59 +276,32 @@ impl<'a> Pager<'a> {
             let by_name = || self.rows.name(a.0).cmp(&self.rows.name(b.0));
             a.1.compare(&b.1, self.query.order).then_with(by_name)
         });
-        let on_page: Numbers = page.iter().map(|(number, _)| *number).collect();
-        let mut groups: HashMap<u32, Group<'_>> = HashMap::new();
-        for candidate in &self.candidates {
-            for number in &candidate.entry.copies[0] & &on_page & &*candidate.within {
-                self.rows.add(
-                    groups.entry(number).or_default(),
-                    candidate,
-                    Numbers::from([number]),
-                );
-            }
+        if page.is_empty() {
+            return (Vec::new(), row_count);
         }
-        let rows = page.iter().filter_map(|(number, _)| self.rows.row(groups.remove(number)?));
-        (rows.collect(), row_count)
+
+        let sets: Vec<Numbers> = page.iter().map(|(number, _)| Numbers::from([*number])).collect();
+        let groups = self.grouper.by_assets(&self.candidates, &sets);
+        (groups.into_iter().filter_map(|group| self.rows.row(group)).collect(), row_count)
     }
 
     /// There are few teams, so their details are computed together with their ranks.
     fn by_team(&self) -> (Vec<FindingRow>, u64) {
-        let (teams, scope) = (&self.rows.selector.cache.teams.sets, &self.rows.selector.scope);
-        let mut positions = vec![0; scope.max().map_or(0, |highest| highest as usize + 1)];
-        let mut groups: Vec<(&str, Rank, Group<'_>)> = Vec::new();
-        for (name, set) in teams {
-            (set & scope).iter().for_each(|number| positions[number as usize] = groups.len());
-            groups.push((name, Rank::default(), Group::default()));
-        }
-        let (mut shares, mut used) = (vec![Vec::new(); groups.len()], Vec::new());
-        for candidate in &self.candidates {
-            candidate.assets().iter().for_each(|number| {
-                let position = positions[number as usize];
-                used.extend(shares[position].is_empty().then_some(position));
-                shares[position].push(number);
-            });
-            for position in used.drain(..) {
-                let own = Numbers::from_sorted_iter(shares[position].drain(..));
-                let own = own.expect("a set is iterated in order");
-                let (_, rank, group) = &mut groups[position];
-                if candidate.is_selected {
-                    rank.add(&candidate.entry.record, !own.is_disjoint(&self.rows.running), 0);
-                }
-                self.rows.add(group, candidate, own);
-            }
-        }
-        for (_, rank, Group { dates, tally, .. }) in &mut groups {
+        let teams = &self.rows.selector.cache.teams.sets;
+        let sets: Vec<Numbers> = teams.values().cloned().collect();
+        let groups = self.grouper.by_assets(&self.candidates, &sets);
+
+        let mut ranked: Vec<(&str, Rank, Group<'_>)> = Vec::new();
+        for (name, group) in teams.keys().zip(groups).filter(|(_, it)| it.tally.total() > 0) {
+            let mut rank = group.rank;
+            let first_seen = group.dates.first_seen.map(|it| it.at().into());
             let is_by_due = self.query.order == RowOrder::Due;
-            rank.add_date(if is_by_due {
-                dates.due_at
-            } else {
-                dates.first_seen.map(|it| it.at.into())
-            });
-            (rank.count, rank.removable_risk) = (tally.total(), tally.removable_risk);
+            rank.add_date(if is_by_due { group.dates.due_at } else { first_seen });
+            ranked.push((name, rank, group));
         }
-        groups.retain(|(_, rank, _)| rank.count > 0);
-        let row_count = groups.len() as u64;
-        let page = self.page(groups, |a, b| a.1.compare(&b.1, self.query.order).then(a.0.cmp(b.0)));
+
+        let row_count = ranked.len() as u64;
+        let page = self.page(ranked, |a, b| a.1.compare(&b.1, self.query.order).then(a.0.cmp(b.0)));
         (page.into_iter().filter_map(|(_, _, group)| self.rows.row(group)).collect(), row_count)
     }
 

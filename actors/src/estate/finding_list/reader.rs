@@ -12,7 +12,6 @@ use super::snapshot::{AssetSnapshot, FingerprintRules};
 use crate::estate::{Estate, StoredVerdict, off_thread};
 use crate::runtime::fault::Fault;
 use kedge_artifact::advisory::AdvisorySource as _;
-use kedge_artifact::time::Timestamp;
 use kedge_estate::Numbers;
 use kedge_model::tokens::AccountName;
 use kedge_policy::Outcome;
@@ -213,26 +212,19 @@ impl<'a> AssetReader<'a> {
         let Some(highest) = scope.max() else { return Vec::new() };
         let mut risks: Vec<AssetRisk> = vec![AssetRisk::default(); highest as usize + 1];
         let query = FindingQuery { findings, ..FindingQuery::default() };
-        let mut selector = Selector::new(cache, &query, HashSet::new());
-        selector.scope = scope;
+        let selector = Selector::new(cache, &query, HashSet::new()).with_scope(scope);
+
         for candidate in selector.candidates().iter().filter(|it| it.is_selected) {
-            let Candidate { entry, within, state, .. } = candidate;
-            let target = selector.target_ms(entry, *state).filter(|_| is_detailed);
-            for set in &entry.copies {
-                let own = set & &**within;
-                own.iter().for_each(|number| {
-                    risks[number as usize].tally.add(&entry.record, *state, 1, true);
-                });
-                let Some(target) = target else { continue };
-                for (number, first) in entry.dates.of(&own) {
-                    let is_overdue = Timestamp::from(first.at).plus_ms(target) < cache.now;
-                    risks[number as usize].overdue_count += u64::from(is_overdue);
+            let Candidate { entry, state, .. } = candidate;
+            let overdue_before = selector.overdue_before(entry, *state);
+            candidate.for_each_finding(|number, first_seen| {
+                let risk = &mut risks[number as usize];
+                risk.tally.add(&entry.record, *state, 1, true);
+                if is_detailed {
+                    risk.overdue_count += u64::from(first_seen < overdue_before);
+                    risk.offer(&entry.record);
                 }
-            }
-            if is_detailed {
-                let record = &entry.record;
-                candidate.assets().iter().for_each(|number| risks[number as usize].offer(record));
-            }
+            });
         }
         assets.iter().map(|state| risks[state.number as usize].clone()).collect()
     }

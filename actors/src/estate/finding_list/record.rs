@@ -1,13 +1,21 @@
 //! Records: findings without the details of any one asset.
+//!
+//! A record has three parts, which change independently: the [`Match`] comes from the advisories, the
+//! [`Adjustment`] from statements, and the scores from EPSS.
 
-use kedge_artifact::advisory::{FixState, SeverityRank};
+use kedge_artifact::advisory::{Epss, FixState, SeverityRank};
 use kedge_artifact::finding::{Finding, Matches, Suppressed};
 use kedge_artifact::package::PackageKind;
 use kedge_artifact::time::Timestamp;
+use kedge_artifact::vex::{Remark, Status};
+use kedge_matcher::risk;
 use kedge_model::first_seen::{FindingKey, Urgency};
 use kedge_policy::fingerprint::RuleInput;
 use kedge_version::Scheme;
+use serde::{Deserialize, Serialize};
 use std::cmp::Ordering;
+use std::ops::Deref;
+use std::sync::Arc;
 
 /// EPSS probabilities have five decimals. They are stored as integers so that records can be hashed.
 const EPSS_SCALE: f64 = 100_000.0;
@@ -39,10 +47,9 @@ impl State {
     }
 }
 
-/// A vulnerability in a package version, shared by the assets in which it has the same state. The
-/// derived order breaks ties in lists, so that all nodes return the same pages.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Record {
+/// A vulnerability in a package version.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct Match {
     /// The CVE ID if the advisory has exactly one, and otherwise `advisory`.
     pub id: String,
     pub package: String,
@@ -56,30 +63,63 @@ pub struct Record {
     pub is_malicious: bool,
     /// The lowest later version with a fix; empty if there is none.
     pub fixed_in: String,
-    pub state: State,
-    /// Why the finding is not open.
-    pub reason: String,
-    pub(super) epss: Option<u32>,
     pub(super) cves: Vec<String>,
+    /// The CVEs that the advisory groups, but that do not identify it.
+    grouped_cves: Vec<String>,
     pub(super) fix: FixState,
     pub(super) fixed_versions: Vec<String>,
-    /// Risk score, multiplied by 10.
-    pub(super) risk: u32,
     pub(super) published: Option<Timestamp>,
     /// Label of the advisory's scope, such as `debian:12`.
     pub(super) scope: String,
     /// Name of the version scheme.
     scheme: String,
-    pub(super) rule_input: RuleInput,
+    /// The bits of the CVSS base score.
+    cvss: Option<u64>,
+    /// See [`RuleInput::match_hash`].
+    rule_hash: u64,
 }
 
-/// The urgency of a finding. A greater value is more urgent.
+/// The state of a match after the matching rules and the statements.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub(super) struct Adjustment {
+    pub(super) state: State,
+    reason: String,
+    /// The status of a statement that leaves the finding open.
+    statement: Option<Status>,
+}
+
+/// A match, shared by the assets in which it has the same state. The derived order breaks ties in
+/// lists, so that all nodes return the same pages.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Record {
+    pub(super) matched: Arc<Match>,
+    pub state: State,
+    /// Why the finding is not open.
+    pub reason: String,
+    statement: Option<Status>,
+    pub(super) epss: Option<u32>,
+    epss_percentages: Option<[u8; 2]>,
+    /// Risk score, multiplied by 10.
+    pub(super) risk: u32,
+}
+
+impl Deref for Record {
+    type Target = Match;
+
+    fn deref(&self) -> &Match {
+        &self.matched
+    }
+}
+
+/// The urgency of a finding. A greater value is more urgent. From the highest bit: whether it is
+/// attacked, whether it runs, its severity and its EPSS score.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Priority {
-    is_attacked: bool,
-    is_running: bool,
-    severity: SeverityRank,
-    epss: Option<u32>,
+pub(super) struct Priority(u64);
+
+impl Priority {
+    pub(super) fn running_if(self, is_running: bool) -> Self {
+        Self(self.0 | u64::from(is_running) << 62)
+    }
 }
 
 /// A finding, and its suppression if it is not open.
@@ -93,13 +133,94 @@ pub(super) fn stated<'a>(
     open.chain(suppressed.iter().map(|it| (&it.finding, Some(it))))
 }
 
+impl Adjustment {
+    /// `suppression` has the code of the rule and the reason.
+    pub(super) fn new(remark: Option<&Remark>, suppression: Option<(&str, &str)>) -> Self {
+        let Some((rule, reason)) = suppression else {
+            let statement = remark.map(|remark| remark.status);
+            return Self { state: State::Open, reason: String::new(), statement };
+        };
+        Self { state: State::of_rule(rule), reason: reason.to_owned(), statement: None }
+    }
+
+    pub(super) fn of((finding, suppressed): Stated<'_>) -> Self {
+        Self::new(finding.vex.as_ref(), suppressed.map(|it| (&*it.rule, &*it.reason)))
+    }
+}
+
 impl Record {
-    pub(super) fn new((finding, suppression): Stated<'_>) -> Self {
+    pub(super) fn new(stated: Stated<'_>) -> Self {
+        let (finding, _) = stated;
+        Self::rated(Arc::new(Match::of(finding)), Adjustment::of(stated), finding.epss)
+    }
+
+    pub(super) fn rated(matched: Arc<Match>, adjustment: Adjustment, epss: Option<Epss>) -> Self {
+        let risk = risk::score(&risk::Facts {
+            severity: matched.severity,
+            cvss: matched.cvss.map(f64::from_bits),
+            epss: epss.map(|epss| epss.score),
+            is_exploited: matched.is_exploited,
+            has_fix: matched.is_fixable(),
+        });
+
+        let Adjustment { state, reason, statement } = adjustment;
+        Self {
+            matched,
+            state,
+            reason,
+            statement,
+            epss: epss.map(|epss| (epss.score * EPSS_SCALE).round() as u32),
+            epss_percentages: epss.map(|epss| epss.percentages()),
+            risk: (risk.score * 10.0).round() as u32,
+        }
+    }
+
+    pub(super) fn adjustment(&self) -> Adjustment {
+        Adjustment { state: self.state, reason: self.reason.clone(), statement: self.statement }
+    }
+
+    pub(super) fn rule_input(&self) -> RuleInput {
+        let Self { matched, statement, epss_percentages, .. } = self;
+        RuleInput { match_hash: matched.rule_hash, statement: *statement, epss: *epss_percentages }
+    }
+
+    /// Returns the probability of exploitation, from 0 to 1.
+    #[must_use]
+    pub fn epss(&self) -> Option<f64> {
+        self.epss.map(|scaled| f64::from(scaled) / EPSS_SCALE)
+    }
+
+    /// Returns `risk` if an upgrade fixes the finding, or if the package must be removed.
+    pub(super) fn removable_risk(&self) -> u64 {
+        if self.is_fixable() || self.is_malicious { self.risk.into() } else { 0 }
+    }
+
+    pub(super) fn priority(&self, is_running: bool) -> Priority {
+        let attack = u64::from(self.is_attacked()) << 63;
+        let severity = (self.ranked_severity() as u64) << 40;
+        let epss = self.epss.map_or(0, |score| u64::from(score) + 1);
+        Priority(attack | severity | epss).running_if(is_running)
+    }
+
+    /// Returns the path of one of the packages that have this record in an asset.
+    pub(super) fn path_in<'a>(&self, matches: &'a Matches, copy: usize) -> Option<&'a str> {
+        let all = stated(&matches.findings, &matches.suppressed);
+        let mut same =
+            all.filter(|it| it.0.vulnerability == self.advisory && Self::new(*it) == *self);
+        same.nth(copy).map(|(finding, _)| finding.path.as_str())
+    }
+}
+
+impl Match {
+    pub(super) fn of(finding: &Finding) -> Self {
         let id = finding.display_id();
         let ids = finding.aliases.iter().chain(&finding.cves).chain([&finding.vulnerability]);
         let mut aliases: Vec<String> = ids.filter(|other| *other != id).cloned().collect();
         aliases.sort_unstable();
         aliases.dedup();
+
+        let is_grouped =
+            |cve: &&String| **cve != finding.vulnerability && !finding.aliases.contains(cve);
         let scheme = &finding.why.scheme;
         let fixed_in = finding.fix.versions.iter().min_by(|a, b| compare(scheme, a, b));
         Self {
@@ -113,37 +234,32 @@ impl Record {
             is_exploited: finding.kev.is_some(),
             is_malicious: finding.is_malware(),
             fixed_in: fixed_in.cloned().unwrap_or_default(),
-            state: suppression.map_or(State::Open, |it| State::of_rule(&it.rule)),
-            reason: suppression.map(|it| it.reason.clone()).unwrap_or_default(),
-            epss: finding.epss.map(|epss| (epss.score * EPSS_SCALE).round() as u32),
             cves: finding.cves.clone(),
+            grouped_cves: finding.cves.iter().filter(is_grouped).cloned().collect(),
             fix: finding.fix.state,
             fixed_versions: finding.fix.versions.clone(),
-            risk: (finding.risk.score * 10.0).round() as u32,
             published: finding.published,
             scope: finding.scope.label(),
             scheme: scheme.clone(),
-            rule_input: RuleInput::of(finding),
+            cvss: risk::Facts::of(finding).cvss.map(f64::to_bits),
+            rule_hash: RuleInput::match_hash(finding),
         }
-    }
-
-    /// Returns the probability of exploitation, from 0 to 1.
-    #[must_use]
-    pub fn epss(&self) -> Option<f64> {
-        self.epss.map(|scaled| f64::from(scaled) / EPSS_SCALE)
     }
 
     pub(super) fn is_fixable(&self) -> bool {
         self.fix == FixState::Fixed
     }
 
-    /// Returns `risk` if an upgrade fixes the finding, or if the package must be removed.
-    pub(super) fn removable_risk(&self) -> u64 {
-        if self.is_fixable() || self.is_malicious { self.risk.into() } else { 0 }
-    }
-
     pub(super) fn ids(&self) -> impl Iterator<Item = &String> {
         std::iter::once(&self.id).chain(&self.aliases)
+    }
+
+    /// Returns the sorted IDs by which a statement is about the whole vulnerability.
+    pub(super) fn identifying_ids(&self) -> Vec<String> {
+        let own = self.ids().filter(|id| !self.grouped_cves.contains(id));
+        let mut ids: Vec<String> = own.cloned().collect();
+        ids.sort_unstable();
+        ids
     }
 
     /// Returns the keys under which the finding may have been recorded before its ID changed.
@@ -180,23 +296,10 @@ impl Record {
         format!("{} {}", self.id, self.upgrade_key())
     }
 
-    pub(super) fn priority(&self, is_running: bool) -> Priority {
-        let (is_attacked, severity) = (self.is_attacked(), self.ranked_severity());
-        Priority { is_attacked, is_running, severity, epss: self.epss }
-    }
-
     /// Returns true if this record has a fix that is later than the version `other`.
     pub(super) fn is_fixed_after(&self, other: &str) -> bool {
         !self.fixed_in.is_empty()
             && (other.is_empty() || compare(&self.scheme, &self.fixed_in, other).is_gt())
-    }
-
-    /// Returns the path of one of the packages that have this record in an asset.
-    pub(super) fn path_in<'a>(&self, matches: &'a Matches, copy: usize) -> Option<&'a str> {
-        let all = stated(&matches.findings, &matches.suppressed);
-        let mut same =
-            all.filter(|it| it.0.vulnerability == self.advisory && Self::new(*it) == *self);
-        same.nth(copy).map(|(finding, _)| finding.path.as_str())
     }
 }
 

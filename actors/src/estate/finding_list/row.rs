@@ -3,16 +3,13 @@
 use super::asset::Asset;
 use super::candidates::{Candidate, Selector};
 use super::counts::Tally;
-use super::dates::FirstSeen;
 use super::details::Origin;
+use super::group::{Group, RowDates, Share};
 use super::query::Grouping;
-use super::record::{Priority, Record, State};
+use super::record::{Record, State};
 use crate::checks::decisions::ActiveDecision;
-use kedge_artifact::time::Timestamp;
 use kedge_estate::Numbers;
 use kedge_model::decision::Action;
-use std::cmp::Reverse;
-use std::collections::HashSet;
 use std::sync::Arc;
 
 /// A group of findings, represented by its finding with the highest priority.
@@ -53,35 +50,9 @@ pub struct FindingRow {
     pub(super) copy: usize,
 }
 
-/// The earliest dates in a group.
-#[derive(Debug, Clone, Copy, Default)]
-pub struct RowDates {
-    pub first_seen: Option<FirstSeen>,
-    /// Only open findings are due.
-    pub due_at: Option<Timestamp>,
-    pub overdue_count: u64,
-}
-
-fn earlier<T: Ord>(a: Option<T>, b: Option<T>) -> Option<T> {
-    a.into_iter().chain(b).min()
-}
-
-/// Collects the details of one row.
-#[derive(Default)]
-pub(super) struct Group<'a> {
-    /// The candidate with the highest priority, and its assets.
-    first: Option<(Priority, &'a Candidate<'a>, Numbers)>,
-    fixed_in: &'a str,
-    pub(super) dates: RowDates,
-    pub(super) tally: Tally,
-    vulnerabilities: HashSet<usize>,
-    packages: HashSet<usize>,
-    assets: Numbers,
-}
-
 pub(super) struct RowBuilder<'a> {
     pub(super) selector: &'a Selector<'a>,
-    /// The running assets in the query's scope.
+    /// The running assets in the query's scope, padded.
     pub(super) running: Numbers,
     pub(super) with_gaps: Numbers,
 }
@@ -91,57 +62,6 @@ impl<'a> RowBuilder<'a> {
     pub(super) fn name(&self, number: u32) -> (&'a str, &'a [u8; 32]) {
         let asset = self.selector.cache.table.asset(number);
         (asset.name(), asset.digest.as_bytes())
-    }
-
-    /// Adds the candidate's findings in these assets, all of which have them, to a group.
-    pub(super) fn add<'c>(
-        &self,
-        group: &mut Group<'c>,
-        candidate: &'c Candidate<'c>,
-        assets: Numbers,
-    ) {
-        let (entry, record) = (candidate.entry, &candidate.entry.record);
-        let extra: u64 = entry.copies[1..].iter().map(|set| set.intersection_len(&assets)).sum();
-        group.tally.add(record, candidate.state, assets.len() + extra, candidate.is_selected);
-        if !candidate.is_selected {
-            return;
-        }
-        group.vulnerabilities.insert(entry.vulnerability);
-        group.packages.insert(entry.package);
-        group.assets |= &assets;
-        if self.selector.query.grouping == Grouping::Upgrade
-            && record.is_fixed_after(group.fixed_in)
-        {
-            group.fixed_in = &record.fixed_in;
-        }
-        self.add_dates(&mut group.dates, candidate, &assets);
-        let priority = record.priority(!assets.is_disjoint(&self.running));
-        // An open finding represents the group even if a decided one has a higher priority.
-        let order = |priority, it: &'c Candidate<'c>| {
-            (it.state, Reverse(priority), &it.entry.record, it.decision.map(|it| it.row.id))
-        };
-        let first = group.first.as_ref();
-        if first
-            .is_none_or(|(highest, first, _)| order(priority, candidate) < order(*highest, first))
-        {
-            group.first = Some((priority, candidate, assets));
-        }
-    }
-
-    fn add_dates(&self, dates: &mut RowDates, candidate: &Candidate<'_>, assets: &Numbers) {
-        let (entry, now) = (candidate.entry, self.selector.cache.now);
-        let target = self.selector.target_ms(entry, candidate.state);
-        let due_at = |first: FirstSeen| Some(Timestamp::from(first.at).plus_ms(target?));
-        let mut earliest: Option<FirstSeen> = None;
-        for (asset, first) in entry.dates.of(assets) {
-            earliest = Some(earliest.map_or(first, |known| known.min(first)));
-            if due_at(first).is_some_and(|due_at| due_at < now) {
-                let extra = entry.copies[1..].iter().filter(|set| set.contains(asset)).count();
-                dates.overdue_count += 1 + extra as u64;
-            }
-        }
-        dates.first_seen = earlier(dates.first_seen, earliest);
-        dates.due_at = earlier(dates.due_at, earliest.and_then(due_at));
     }
 
     pub(super) fn finding(
@@ -155,8 +75,12 @@ impl<'a> RowBuilder<'a> {
         let (asset, team) = (cache.table.asset(number), cache.teams.of(number));
         let (mut tally, mut dates) = (Tally::default(), RowDates::default());
         tally.add(record, candidate.state, 1, true);
-        self.add_dates(&mut dates, candidate, &Numbers::from([number]));
-        dates.overdue_count = dates.overdue_count.min(1);
+        for (_, first_seen) in entry.dates.of(&Numbers::from([number])) {
+            let mut share = Share::EMPTY;
+            share.add(first_seen, self.selector.overdue_before(entry, candidate.state), false);
+            dates.add(share, self.selector.target_ms(entry, candidate.state));
+        }
+
         let latest = |is_wanted: fn(&Action) -> bool| {
             let mut all = cache.overlay.about(entry);
             let found =
@@ -196,7 +120,8 @@ impl<'a> RowBuilder<'a> {
     }
 
     pub(super) fn row(&self, group: Group<'_>) -> Option<FindingRow> {
-        let (_, candidate, assets) = group.first?;
+        let (_, candidate) = group.first?;
+        let assets = candidate.assets() & &group.assets;
         let key = |number: &u32| (!self.running.contains(*number), self.name(*number));
         let first = self.finding(candidate, assets.iter().min_by_key(key)?, 0);
         let is_upgrade = self.selector.query.grouping == Grouping::Upgrade;
@@ -204,8 +129,8 @@ impl<'a> RowBuilder<'a> {
             fixed_in: if is_upgrade { group.fixed_in } else { &first.record.fixed_in }.to_owned(),
             dates: group.dates,
             tally: group.tally,
-            vulnerability_count: group.vulnerabilities.len() as u64,
-            package_count: group.packages.len() as u64,
+            vulnerability_count: group.vulnerabilities.count(),
+            package_count: group.packages.count(),
             asset_count: group.assets.len(),
             running_asset_count: group.assets.intersection_len(&self.running),
             teams: self.selector.cache.teams.ranked(&group.assets),

@@ -109,8 +109,9 @@ pub(super) fn propose(selector: &Selector<'_>, scope: Scope, closes_findings: bo
         },
         ..FindingQuery::default()
     };
-    let mut wider = Selector::new(cache, &everything, HashSet::new());
-    wider.scope |= eligible().fold(Numbers::new(), |all, it| all | it.assets());
+    let current = Selector::new(cache, &everything, HashSet::new());
+    let assets = eligible().fold(current.scope.clone(), |all, it| all | it.assets());
+    let wider = current.with_scope(assets);
     let index = Arc::new(CoverageIndex::new(coverage.clone()));
     let resolved = Resolved::new(&cache.table, scope, index, Reach::AnyName);
     let others = wider.candidates();

@@ -3,7 +3,7 @@
 
 use super::dates::FirstSeen;
 use super::record::State;
-use super::table::Table;
+use super::table::{Entry, Table};
 use crate::limits::{GONE_SIGHTINGS_KEPT_MS, REPOSITORIES_AT_A_TIME, SIGHTINGS_PER_REPOSITORY_MAX};
 use kedge_artifact::digest::Digest;
 use kedge_artifact::time::Timestamp;
@@ -112,9 +112,12 @@ pub(super) fn compare(
         repositories
             .insert(name, Repository { known, has_assets, is_complete, present: BTreeMap::new() });
     }
-    for entry in table.entries.iter().filter(|it| it.record.state != State::Suppressed) {
+
+    let padded = table.padded(&assets);
+    let is_present = |it: &&Entry| it.record.state != State::Suppressed && it.is_in_any(&padded);
+    for entry in table.entries.iter().filter(is_present) {
         let record = &entry.record;
-        for number in entry.copies.first().map(|set| set & &assets).unwrap_or_default() {
+        for number in &entry.copies[0] & &padded {
             let (asset, urgency) =
                 (table.asset(number), record.urgency(current.running.contains(number)));
             for name in &asset.repositories {
@@ -210,7 +213,7 @@ fn reconcile(name: &str, repository: Repository, clock: Clock, changes: &mut Sig
     }
     let room = SIGHTINGS_PER_REPOSITORY_MAX.saturating_sub(known.len());
     for (key, Present { first_seen, urgency, assets, .. }) in present.into_iter().take(room) {
-        let FirstSeen { at, is_estimate } = first_seen;
+        let (at, is_estimate) = (first_seen.at(), first_seen.is_estimate());
         update.put.push(Sighting { key, first_seen: at, is_estimate, gone_at: None, urgency });
         if !is_estimate {
             changes.news.push((
@@ -235,7 +238,7 @@ mod tests {
     use kedge_model::triage::DAY_MS;
 
     fn day(day: i64) -> Timestamp {
-        Timestamp(day * DAY_MS)
+        Timestamp((20_000 + day) * DAY_MS)
     }
 
     fn key() -> FindingKey {
@@ -271,7 +274,7 @@ mod tests {
         is_complete: bool,
     ) -> SightingChanges {
         let present = present.map(|(urgency, is_estimate)| {
-            let first_seen = FirstSeen { at: day(200).into(), is_estimate };
+            let first_seen = FirstSeen::new(day(200), is_estimate);
             let assets = vec![Digest::of(b"image")];
             (key(), Present { first_seen, urgency, assets, former_keys: vec![former_key()] })
         });

@@ -34,7 +34,7 @@ pub struct FingerprintRules {
 /// The analyzed assets whose verdicts are kept current.
 pub(crate) struct Snapshots {
     pub(crate) assets: Vec<AssetSnapshot>,
-    /// Whether some of them are not matched yet.
+    /// Whether some of them are not matched with the active generation yet.
     pub(crate) is_partial: bool,
     /// When the next exception, annotation or decision expires.
     pub(crate) next_expiry: Timestamp,
@@ -77,7 +77,7 @@ impl Cache {
             AssetSnapshot {
                 asset: Arc::clone(self.table.asset(number)),
                 // Without feed data, no asset has findings.
-                fingerprint: if self.generation.is_some() { fingerprint } else { Some(0) },
+                fingerprint: if self.table.data.is_some() { fingerprint } else { Some(0) },
             }
         };
         assets.iter().map(snapshot).collect()
@@ -88,15 +88,17 @@ impl Cache {
         values.resize(values.len().max(highest as usize + 1), 0);
         assets.iter().for_each(|number| values[number as usize] = 0);
 
+        let assets = &self.table.padded(assets);
         let entries = self.table.entries.iter();
-        for entry in entries.filter(|it| it.record.state == State::Open && it.is_in_any(assets)) {
+        for entry in entries.filter(|it| it.is_in_any(assets) && it.record.state == State::Open) {
             let open = self.overlay.undecided(entry, &entry.copies[0] & assets);
-            let term = entry.record.rule_input.term(epss);
+            let term = entry.record.rule_input().term(epss);
 
-            for number in entry.copies.iter().flat_map(|copies| copies & &open) {
+            let further = entry.copies[1..].iter().flat_map(|copies| copies & &open);
+            open.iter().chain(further).for_each(|number| {
                 let value = &mut values[number as usize];
                 *value = value.wrapping_add(term);
-            }
+            });
         }
     }
 }
@@ -119,17 +121,20 @@ impl Estate {
         off_thread(move || {
             let sets = &cache.table.sets;
             let current = filter.select(&cache) & &sets.analyzed;
-            let is_partial = data.is_some() && !cache.pending(&current).is_empty();
+            let is_pending = data.is_some() && !cache.pending(&current).is_empty();
 
             let since = cache.now.plus_ms(-NEW_SOURCE_MS);
             let new = cache.table.subset(&(&sets.all - &sets.images), |it| it.added_at > since);
 
             let next_expiry = cache.inputs.next_expiry().min(cache.overlay.decisions().valid.end);
-            Ok(Snapshots {
-                assets: cache.snapshots(&(current | new), &rules),
-                is_partial,
-                next_expiry,
-            })
+
+            // Evaluations already use the next generation, so their findings cannot be compared.
+            let is_updating = cache.feed_update.is_some();
+            let mut assets = cache.snapshots(&(current | new), &rules);
+            if is_updating {
+                assets.iter_mut().for_each(|snapshot| snapshot.fingerprint = None);
+            }
+            Ok(Snapshots { assets, is_partial: is_pending || is_updating, next_expiry })
         })
         .await
     }

@@ -2,22 +2,33 @@
 
 use super::asset::{Asset, AssetKind};
 use super::dates::Dates;
-use super::record::Record;
+use super::record::{Adjustment, Match, Record};
+use super::shared::SharedMatches;
 use super::snapshot::Fingerprints;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::package::PackageKind;
 use kedge_assess::NameBits;
 use kedge_estate::Numbers;
-use kedge_model::exception::Scope;
+use kedge_feeds::dataset::Dataset;
+use kedge_matcher::highest_epss;
 use kedge_model::first_seen::FindingKey;
+use kedge_policy::fingerprint::short_hash;
 use parking_lot::Mutex;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::hash::Hash;
 use std::sync::Arc;
 
+/// Handling up to this many numbers one by one is faster than a set operation.
+pub(super) const FEW_ASSETS: u64 = 8;
+
+/// Roaring stores more than 4,096 numbers of one range as a bitmap.
+const PADDING: u32 = 4_097;
+
 /// Each asset has a number, and freed numbers are reused.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(super) struct Table {
+    /// The generation that all findings are from.
+    pub(super) data: Option<Arc<Dataset>>,
     assets: Vec<Option<Arc<Asset>>>,
     numbers: HashMap<Digest, u32>,
     free: Vec<u32>,
@@ -26,13 +37,19 @@ pub(super) struct Table {
     /// The assets that were added, renamed, annotated or deleted since the set was last cleared.
     pub(super) changed: Numbers,
     pub(super) entries: Vec<Entry>,
-    positions: HashMap<Arc<Record>, usize>,
+    positions: HashMap<(Arc<Match>, Adjustment), usize>,
     vulnerabilities: HashMap<String, usize>,
     packages: HashMap<(String, String, PackageKind), usize>,
     /// The assets whose findings are in `entries`.
     pub(super) checked: Numbers,
-    /// The checked assets whose first-seen times are in `entries`.
+    /// The matches from which the findings of most checked assets were derived.
+    pub(super) shared: SharedMatches,
+    /// The assets that have stayed checked since the last feed update began.
+    pub(super) stable: Numbers,
+    /// The checked assets whose first-seen times are in `entries`, apart from `undated`.
     pub(super) dated: Numbers,
+    /// Entries that were added to dated assets, and those assets.
+    pub(super) undated: (BTreeSet<usize>, Numbers),
     /// The checked assets that were compared with the recorded sightings while they were current.
     pub(super) compared: Numbers,
     /// Those that were compared while they were running.
@@ -77,6 +94,8 @@ impl AssetSets {
 pub(super) struct Entry {
     pub(super) record: Arc<Record>,
     pub(super) key: FindingKey,
+    /// Hashes of the IDs by which decisions name the record.
+    pub(super) id_hashes: [u64; 2],
     pub(super) dates: Dates,
     /// The record's IDs and package name in lowercase, one per line.
     pub(super) text: String,
@@ -106,7 +125,11 @@ impl Entry {
     }
 
     pub(super) fn is_in_any(&self, assets: &Numbers) -> bool {
-        self.copies.first().is_some_and(|set| !set.is_disjoint(assets))
+        let Some(own) = self.copies.first() else { return false };
+        if assets.len() <= FEW_ASSETS {
+            return assets.iter().any(|number| own.contains(number));
+        }
+        !own.is_disjoint(assets)
     }
 }
 
@@ -130,6 +153,29 @@ impl Table {
         self.numbers.len() as u64
     }
 
+    /// Returns a number that is higher than that of any asset.
+    pub(super) const fn number_limit(&self) -> usize {
+        self.assets.len()
+    }
+
+    /// Returns for each asset number whether it is in the set.
+    pub(super) fn mask(&self, assets: &Numbers) -> Vec<bool> {
+        let mut mask = vec![false; self.number_limit()];
+        assets.iter().for_each(|number| mask[number as usize] = true);
+        mask
+    }
+
+    /// Adds numbers that no asset has, so that Roaring stores the set as a bitmap. An intersection
+    /// with an entry then takes time in proportion to the entry, and not also to this set.
+    pub(super) fn padded(&self, assets: &Numbers) -> Numbers {
+        let mut padded = assets.clone();
+        if assets.len() > FEW_ASSETS {
+            let limit = u32::try_from(self.number_limit()).expect("assets have 32-bit numbers");
+            padded.append(limit..limit + PADDING).expect("the numbers are higher");
+        }
+        padded
+    }
+
     pub(super) fn all(&self) -> Numbers {
         self.sets.all.clone()
     }
@@ -138,10 +184,16 @@ impl Table {
         self.repositories.get(name).map_or(&[], Vec::as_slice)
     }
 
+    /// Returns the number of values that [`Entry::vulnerability`] or [`Entry::package`] can have.
+    pub(super) fn group_count(&self) -> usize {
+        self.vulnerabilities.len().max(self.packages.len())
+    }
+
     /// Drops all findings, and keeps the assets with their numbers.
     pub(super) fn clear_findings(&mut self) {
         let Self { assets, numbers, free, sets, repositories, changed, .. } = std::mem::take(self);
         *self = Self { assets, numbers, free, sets, repositories, changed, ..Self::default() };
+        self.shared.is_modified = true;
     }
 
     /// Returns the subset of `assets` that passes `accept`.
@@ -221,69 +273,156 @@ impl Table {
         if assets.is_empty() {
             return;
         }
-        for set in
-            [&mut self.checked, &mut self.dated, &mut self.compared, &mut self.compared_running]
-        {
+
+        self.mark_modified(&assets);
+        for set in [&mut self.checked, &mut self.stable, &mut self.dated] {
             *set -= &assets;
         }
-        self.fingerprints.get_mut().known -= &assets;
         self.gaps.values_mut().for_each(|set| *set -= &assets);
-        for entry in &mut self.entries {
-            entry.copies.iter_mut().for_each(|set| *set -= &assets);
+        self.shared.forget(&assets);
+
+        let padded = self.padded(&assets);
+        for entry in self.entries.iter_mut().filter(|entry| entry.is_in_any(&padded)) {
+            entry.dates.remove(&padded);
+            entry.copies.iter_mut().for_each(|set| subtract(set, &padded));
             entry.copies.retain(|set| !set.is_empty());
             entry.partly_closed.retain(|number, _| !assets.contains(*number));
         }
     }
 
-    /// Returns the assets whose findings an exception for this vulnerability and scope may change.
-    pub(super) fn affected_by(&self, vulnerability: &str, scope: &Scope) -> Numbers {
-        let about = self.entries.iter().filter(|entry| entry.record.is_about(vulnerability));
-        let sets = about.filter_map(|entry| entry.copies.first());
-        let assets = sets.fold(Numbers::new(), |all, set| all | set);
-        self.subset(&assets, |asset| asset.may_be_in(scope))
+    /// Outdates everything that is derived from the findings of these assets.
+    pub(super) fn mark_modified(&mut self, assets: &Numbers) {
+        self.compared -= assets;
+        self.compared_running -= assets;
+        self.fingerprints.get_mut().known -= assets;
     }
 
-    /// Adds one finding to each of the assets.
-    pub(super) fn insert(
-        &mut self,
-        record: Record,
-        mut assets: Numbers,
-        open_under: Option<NameBits>,
-    ) {
-        let position = match self.positions.get(&record) {
-            Some(position) => *position,
-            None => self.add_entry(Arc::new(record)),
-        };
+    /// Returns the position of the entry for a match in one state, and creates it if necessary.
+    pub(super) fn position(&mut self, matched: &Arc<Match>, adjustment: Adjustment) -> usize {
+        let key = (Arc::clone(matched), adjustment);
+        if let Some(position) = self.positions.get(&key) {
+            return *position;
+        }
+
+        let record = rated(Arc::clone(matched), key.1.clone(), self.data.as_deref());
+        let words: Vec<&str> = record.ids().chain([&record.package]).map(String::as_str).collect();
+        self.push(Entry {
+            text: words.join("\n").to_lowercase(),
+            vulnerability: 0,
+            package: 0,
+            copies: Vec::new(),
+            partly_closed: BTreeMap::new(),
+            key: FindingKey::new(&record.id, record.kind, &record.package),
+            id_hashes: [&record.id, &record.advisory].map(short_hash),
+            dates: Dates::default(),
+            record: Arc::new(record),
+        })
+    }
+
+    fn push(&mut self, mut entry: Entry) -> usize {
+        let record = &entry.record;
+        let package = (record.package.clone(), record.version.clone(), record.kind);
+        entry.vulnerability = intern(&mut self.vulnerabilities, record.id.clone());
+        entry.package = intern(&mut self.packages, package);
+
+        let position = self.entries.len();
+        self.positions.insert((Arc::clone(&record.matched), record.adjustment()), position);
+        self.entries.push(entry);
+        position
+    }
+
+    /// Adds one finding to each of the assets. See [`Entry::open_under`] for `open_under`.
+    pub(super) fn add(&mut self, position: usize, assets: &Numbers, open_under: Option<NameBits>) {
+        if !assets.is_disjoint(&self.dated) {
+            self.undated.0.insert(position);
+            self.undated.1 |= assets;
+        }
+
         let Entry { copies, partly_closed, .. } = &mut self.entries[position];
         if let Some(names) = open_under {
             partly_closed.extend(assets.iter().map(|number| (number, names)));
         }
 
+        let mut remaining = assets.clone();
         for set in copies.iter_mut() {
-            let repeated = &*set & &assets;
-            *set |= &assets;
-            assets = repeated;
+            let repeated = &*set & &remaining;
+            unite(set, &remaining);
+            remaining = repeated;
         }
-        if !assets.is_empty() {
-            copies.push(assets);
+        if !remaining.is_empty() {
+            copies.push(remaining);
         }
     }
 
-    fn add_entry(&mut self, record: Arc<Record>) -> usize {
-        let words: Vec<&str> = record.ids().chain([&record.package]).map(String::as_str).collect();
-        let package = (record.package.clone(), record.version.clone(), record.kind);
-        self.entries.push(Entry {
-            text: words.join("\n").to_lowercase(),
-            vulnerability: intern(&mut self.vulnerabilities, record.id.clone()),
-            package: intern(&mut self.packages, package),
-            copies: Vec::new(),
-            partly_closed: BTreeMap::new(),
-            key: FindingKey::new(&record.id, record.kind, &record.package),
-            dates: Dates::default(),
-            record: Arc::clone(&record),
-        });
-        self.positions.insert(record, self.entries.len() - 1);
-        self.entries.len() - 1
+    /// Removes one finding from each of the assets.
+    pub(super) fn remove(&mut self, position: usize, assets: &Numbers) {
+        let Entry { copies, partly_closed, dates, .. } = &mut self.entries[position];
+        partly_closed.retain(|number, _| !assets.contains(*number));
+
+        let mut remaining = assets.clone();
+        for set in copies.iter_mut().rev() {
+            let present = &*set & &remaining;
+            *set -= &present;
+            remaining -= present;
+        }
+        copies.retain(|set| !set.is_empty());
+        dates.remove(&copies.first().map_or_else(|| assets.clone(), |kept| assets - kept));
+    }
+
+    /// Switches to a generation whose matches the table already has, and looks up its scores.
+    pub(super) fn rate(&mut self, data: Arc<Dataset>) {
+        for Entry { record, .. } in &mut self.entries {
+            let new = rated(Arc::clone(&record.matched), record.adjustment(), Some(&data));
+            if new != **record {
+                *record = Arc::new(new);
+            }
+        }
+
+        self.fingerprints.get_mut().known.clear();
+        self.data = Some(data);
+    }
+
+    /// Drops the entries that no asset has anymore, once they are a quarter of all.
+    pub(super) fn compact(&mut self) {
+        let unused = self.entries.iter().filter(|entry| entry.copies.is_empty()).count();
+        if unused * 4 <= self.entries.len() {
+            return;
+        }
+
+        self.positions = HashMap::new();
+        self.vulnerabilities = HashMap::new();
+        self.packages = HashMap::new();
+
+        let old = std::mem::take(&mut self.entries).into_iter();
+        let moved: Vec<Option<usize>> =
+            old.map(|entry| (!entry.copies.is_empty()).then(|| self.push(entry))).collect();
+        self.undated.0 = self.undated.0.iter().filter_map(|old| moved[*old]).collect();
+        self.shared.move_entries(&moved);
+    }
+}
+
+fn rated(matched: Arc<Match>, adjustment: Adjustment, data: Option<&Dataset>) -> Record {
+    let epss = data.and_then(|data| highest_epss(&matched.cves, data));
+    Record::rated(matched, adjustment, epss)
+}
+
+/// Like `-=`, which takes time in proportion to the size of `set`.
+pub(super) fn subtract(set: &mut Numbers, assets: &Numbers) {
+    if assets.len() > FEW_ASSETS {
+        *set -= assets;
+        return;
+    }
+    for number in assets {
+        set.remove(number);
+    }
+}
+
+/// Like `|=`, which takes time in proportion to the size of `set`.
+pub(super) fn unite(set: &mut Numbers, assets: &Numbers) {
+    if assets.len() > FEW_ASSETS {
+        *set |= assets;
+    } else {
+        set.extend(assets);
     }
 }
 

@@ -32,6 +32,8 @@ pub(super) struct Teams {
     pub(super) sets: BTreeMap<Arc<str>, Numbers>,
     /// By asset number: the team, and the position of the rule.
     assigned: Vec<Option<(Arc<str>, Option<usize>)>>,
+    /// By asset number: the position of the team in `sets`.
+    positions: Vec<u32>,
 }
 
 impl Teams {
@@ -45,8 +47,10 @@ impl Teams {
 
     /// Returns the teams of these assets, in descending order of their number of assets.
     pub(super) fn ranked(&self, assets: &Numbers) -> Vec<String> {
-        let counts =
-            self.sets.iter().map(|(team, set)| (Reverse(set.intersection_len(assets)), team));
+        let mut counts = vec![0_u64; self.sets.len()];
+        assets.iter().for_each(|number| counts[self.positions[number as usize] as usize] += 1);
+
+        let counts = counts.into_iter().map(Reverse).zip(self.sets.keys());
         let mut teams: Vec<_> = counts.filter(|(Reverse(count), _)| *count > 0).collect();
         teams.sort_unstable();
         teams.into_iter().map(|(_, team)| team.to_string()).collect()
@@ -93,6 +97,11 @@ impl Teams {
             set.or_default().insert(number);
         }
         self.sets.retain(|_, set| !set.is_empty());
+
+        self.positions.resize(self.assigned.len(), 0);
+        for (position, set) in (0..).zip(self.sets.values()) {
+            set.iter().for_each(|number| self.positions[number as usize] = position);
+        }
     }
 
     /// Returns the team that an asset would have if it were in only one of its repositories.

@@ -5,11 +5,12 @@ use kedge_artifact::finding::Finding;
 use kedge_model::command::ChangedVulnerabilities;
 use kedge_model::limits::CHANGES_NAMED_MAX;
 use kedge_model::notification::VulnerabilityFact;
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 /// The changed findings.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct Difference {
+pub(super) struct Difference {
     pub(super) added: ChangedVulnerabilities,
     pub(super) updated: ChangedVulnerabilities,
     pub(super) removed: ChangedVulnerabilities,
@@ -53,11 +54,25 @@ fn add_fact(facts: &mut Vec<VulnerabilityFact>, finding: &Finding) {
     }
 }
 
-/// Returns the changes in `after`, or `None` if no change is reported to users.
-pub(crate) fn difference(before: &[Finding], after: &[Finding]) -> Option<Difference> {
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum ChangeKind {
+    Added,
+    Updated { is_worse: bool },
+    Removed,
+}
+
+/// A change that is reported to users.
+#[derive(Debug)]
+pub(crate) struct FindingChange {
+    kind: ChangeKind,
+    /// The new finding, unless it was removed.
+    pub(super) finding: Finding,
+}
+
+pub(crate) fn changes(before: &[Finding], after: &[Finding]) -> Vec<FindingChange> {
     let mut known: BTreeMap<FindingKey<'_>, &Finding> =
         before.iter().map(|finding| (mark(finding), finding)).collect();
-    let mut found = Difference::default();
+    let mut changes = Vec::new();
 
     for finding in after {
         // An advisory that gets its CVE ID is not a new finding.
@@ -67,25 +82,47 @@ pub(crate) fn difference(before: &[Finding], after: &[Finding]) -> Option<Differ
             .chain([&finding.vulnerability])
             .filter(|id| !finding.cves.contains(id));
         let old = known.remove(&mark(finding));
-        match old.or_else(|| keys.find_map(|id| known.remove(&(&finding.package.0, id)))) {
-            None => {
-                add(&mut found.added, finding);
-                add_fact(&mut found.facts, finding);
-            }
+        let kind = match old.or_else(|| keys.find_map(|id| known.remove(&(&finding.package.0, id))))
+        {
+            None => ChangeKind::Added,
             Some(old) if is_reportable(old, finding) => {
-                add(&mut found.updated, finding);
-                if is_worse(old, finding) {
-                    add_fact(&mut found.facts, finding);
-                }
+                ChangeKind::Updated { is_worse: is_worse(old, finding) }
             }
-            Some(_) => {}
-        }
-    }
-    for finding in before.iter().filter(|finding| known.contains_key(&mark(finding))) {
-        add(&mut found.removed, finding);
+            Some(_) => continue,
+        };
+        changes.push(FindingChange { kind, finding: finding.clone() });
     }
 
-    (found != Difference::default()).then_some(found)
+    for finding in before.iter().filter(|finding| known.contains_key(&mark(finding))) {
+        changes.push(FindingChange { kind: ChangeKind::Removed, finding: finding.clone() });
+    }
+    changes
+}
+
+impl Difference {
+    /// Returns `None` if there are no changes.
+    pub(super) fn of(mut changes: Vec<&FindingChange>) -> Option<Self> {
+        changes.sort_by_key(|it| (Reverse(it.finding.severity), &it.finding.vulnerability));
+
+        let mut difference = Self::default();
+        for FindingChange { kind, finding } in &changes {
+            let (list, is_news) = match kind {
+                ChangeKind::Added => (&mut difference.added, true),
+                ChangeKind::Updated { is_worse } => (&mut difference.updated, *is_worse),
+                ChangeKind::Removed => (&mut difference.removed, false),
+            };
+            add(list, finding);
+            if is_news {
+                add_fact(&mut difference.facts, finding);
+            }
+        }
+        (!changes.is_empty()).then_some(difference)
+    }
+}
+
+/// Returns the changes in `after`, or `None` if no change is reported to users.
+pub(super) fn difference(before: &[Finding], after: &[Finding]) -> Option<Difference> {
+    Difference::of(changes(before, after).iter().collect())
 }
 
 /// Findings arrive most severe first, so the IDs are in that order too.
@@ -100,20 +137,18 @@ fn add(changed: &mut ChangedVulnerabilities, finding: &Finding) {
 mod tests {
     use super::*;
     use kedge_artifact::advisory::{Fix, Scope, SeverityRank};
-    use kedge_artifact::finding::{MatchEvidence, MatchRule, Risk};
+    use kedge_artifact::finding::{MatchEvidence, MatchRule, PackageFinding, Risk};
     use kedge_artifact::package::{PackageId, PackageKind};
 
     fn finding(id: &str, cve: &str, severity: SeverityRank) -> Finding {
-        Finding {
+        let shared = PackageFinding {
             vulnerability: id.into(),
             aliases: Vec::new(),
             cves: vec![cve.into()],
-            package: PackageId("p".into()),
             package_kind: PackageKind::Deb,
             package_name: "p".into(),
             package_version: "1".into(),
             purl: String::new(),
-            path: String::new(),
             severity,
             severities: Vec::new(),
             fix: Fix::default(),
@@ -126,7 +161,6 @@ mod tests {
             epss: None,
             kev: None,
             risk: Risk::default(),
-            vex: None,
             why: MatchEvidence {
                 rule: MatchRule::Distro,
                 searched_name: String::new(),
@@ -137,13 +171,20 @@ mod tests {
                 related: Vec::new(),
                 assumed: String::new(),
             },
+        };
+        Finding {
+            package: PackageId("p".into()),
+            path: String::new(),
+            vex: None,
+            shared: shared.into(),
         }
     }
 
     #[test]
     fn an_advisory_that_gets_its_cve_is_not_a_new_finding() {
         let after = finding("GHSA-1", "CVE-1", SeverityRank::Low);
-        let before = Finding { cves: Vec::new(), ..after.clone() };
+        let mut before = after.clone();
+        before.cves.clear();
 
         assert!(difference(&[before], &[after]).is_none());
     }

@@ -1,6 +1,6 @@
 //! Selects the tagged images whose findings a new generation can change.
 
-use super::{ImageKey, RefreshImages};
+use super::{FindingChange, ImageKey, RefreshImages};
 use crate::checks::corrections;
 use crate::checks::vex::extended_support;
 use crate::estate::AffectedDocuments;
@@ -9,9 +9,9 @@ use crate::limits::IMAGES_AT_A_TIME;
 use crate::notifications::running::Running;
 use crate::runtime::fault::Fault;
 use crate::runtime::shared::blocking;
-use kedge_artifact::advisory::AdvisorySource;
+use kedge_artifact::attestation::Kind;
 use kedge_artifact::time::Timestamp;
-use kedge_feeds::dataset::{Dataset, touched};
+use kedge_feeds::dataset::Dataset;
 use kedge_model::image::Image;
 use kedge_model::tokens::AccountName;
 use kedge_state::clock::is_future;
@@ -39,15 +39,22 @@ pub(super) struct Selection {
 }
 
 impl Update {
-    fn may_affect(&self, view: &dyn View, image: &Image) -> bool {
-        let Some(result) = &image.result else { return false };
-        let Ok(attached) = AttachedDocuments::read(view, image) else { return true };
-        let content = attached.key(result.sbom_content);
+    /// Returns the changes to the image's findings without statements, if the index shows them.
+    pub(super) fn changes(&self, view: &dyn View, image: &Image) -> Option<Vec<&FindingChange>> {
+        let attached = AttachedDocuments::read(view, image).ok()?;
+        let content = attached.key(image.result.as_ref()?.sbom_content);
 
         // The index has the detected support channel, and not the annotated one.
-        extended_support(image).is_some()
-            || self.corrected.contains(&image.account)
-            || self.affected.as_ref().and_then(|it| it.has(&content)) != Some(false)
+        if extended_support(image).is_some() || self.corrected.contains(&image.account) {
+            return None;
+        }
+
+        let changes: Vec<_> = self.affected.as_ref()?.changes(&content)?.collect();
+        (changes.is_empty() || !attached.has(Kind::Vex)).then_some(changes)
+    }
+
+    fn may_affect(&self, view: &dyn View, image: &Image) -> bool {
+        image.result.is_some() && self.changes(view, image).is_none_or(|all| !all.is_empty())
     }
 }
 
@@ -64,8 +71,7 @@ impl RefreshImages {
             }
         }
 
-        // If only one generation has KEV data, every finding is affected.
-        let affected = match before.clone().filter(|it| it.enrichment() == after.enrichment()) {
+        let affected = match before.clone() {
             Some(before) => self.affected([before, Arc::clone(&after)]).await,
             None => Ok(None),
         };
@@ -78,17 +84,11 @@ impl RefreshImages {
 
     async fn affected(
         &self,
-        generations: [Arc<Dataset>; 2],
+        [before, after]: [Arc<Dataset>; 2],
     ) -> Result<Option<AffectedDocuments>, Fault> {
-        let [before, after] = generations.clone();
-        // No event reports a change of EPSS scores.
-        let compare = move || Ok(touched(&before, &after, &|_, _| false));
-        let names = blocking(compare).await?.map_err(|error| {
-            Fault::permanent("feed_generation_unreadable", 500, error.to_string())
-        })?;
-        let Some(names) = names else { return Ok(None) };
-
-        let [before, after] = generations;
+        let Some(names) = self.matcher.changed_packages(&before, &after).await else {
+            return Ok(None);
+        };
         self.estate.affected_documents(before, after, names).await.map(Some)
     }
 

@@ -321,6 +321,10 @@ pub struct AssetCoverage {
     pub not_analyzed: u64,
     /// Number of assets that could not be matched.
     pub failed: u64,
+    /// Whether the node is applying a feed update. Until that is done, all findings are those of the
+    /// previous generation.
+    #[serde(default)]
+    pub updating: bool,
 }
 
 /// A group of findings. The fields from `vulnerability` to `origin` describe the group's finding

@@ -308,7 +308,8 @@ pub struct PreviewedImages {
     pub looked_at: u64,
     /// Number of images that were only partially evaluated. Their actual verdict may be stricter.
     pub incomplete: u64,
-    /// Number of evaluated images whose findings are based on an older generation.
+    /// Number of evaluated images whose findings are based on an older generation. Always 0, because
+    /// previews use the active generation.
     pub older_data: u64,
     /// Images that were not evaluated, by reason.
     pub not_looked_at: Vec<NotLookedAt>,

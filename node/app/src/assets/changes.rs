@@ -12,6 +12,7 @@ use kedge_artifact::finding::{Finding, Matches};
 use kedge_artifact::package::PackageKind;
 use kedge_artifact::sbom::Sbom;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 pub(crate) fn handlers() -> Handlers<Operations> {
     Handlers::new().add(get_image_changes)
@@ -74,6 +75,7 @@ fn exclusive_findings(own: &Matches, other: &Matches) -> Vec<Finding> {
 }
 
 fn finding_change(finding: Finding) -> FindingChange {
+    let finding = Arc::unwrap_or_clone(finding.shared);
     FindingChange {
         cve: finding.other_display_id(),
         vulnerability: finding.vulnerability,

@@ -3,7 +3,7 @@
 
 use crate::Context;
 use crate::error::AppError;
-use crate::findings::list::{Reader, to_finding_counts, to_kind};
+use crate::findings::list::{Reader, UPDATING, to_finding_counts, to_kind};
 use crate::handler::Handlers;
 use crate::identity::Identity;
 use kedge_actors::estate::StoredVerdict;
@@ -398,7 +398,10 @@ pub(crate) fn warnings(reader: &AssetReader<'_>) -> Vec<String> {
                    status' for details.";
     let no_labels = "Teams, labels and base images may be incomplete: the labels of some images \
                      have not been read yet. Try again shortly.";
-    let all =
-        [(!reader.has_data && coverage.assets > 0, no_data), (coverage.lacks_details, no_labels)];
+    let all = [
+        (!reader.has_data && coverage.assets > 0, no_data),
+        (coverage.is_updating, UPDATING),
+        (coverage.lacks_details, no_labels),
+    ];
     all.into_iter().filter(|(applies, _)| *applies).map(|(_, text)| text.to_owned()).collect()
 }

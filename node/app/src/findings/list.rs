@@ -26,6 +26,9 @@ use kedge_state::source;
 /// Maximum number of causes that the warning about incomplete assets lists.
 const GAPS_LISTED_MAX: usize = 5;
 
+pub(crate) const UPDATING: &str = "These findings do not include the latest feed update, which is \
+                                   still being applied. Try again shortly.";
+
 pub(crate) fn handlers() -> Handlers<Operations> {
     Handlers::new().add(list_findings)
 }
@@ -154,6 +157,9 @@ pub(super) fn coverage_warnings(coverage: &AssetCoverage) -> Vec<String> {
         let count = assets(coverage.incomplete);
         warnings.push(format!("Findings may be missing for {count}: {}.", gaps.join(", ")));
     }
+    if coverage.is_updating {
+        warnings.push(UPDATING.to_owned());
+    }
     if coverage.lacks_details {
         let text = "Teams, labels and origins may be incomplete: the labels of some images have \
                     not been read yet. Try again shortly.";
@@ -167,7 +173,15 @@ const fn to_coverage(coverage: &AssetCoverage, has_data: bool) -> api::AssetCove
     let AssetCoverage { assets, checked, incomplete, pending, not_analyzed, failed, .. } =
         *coverage;
     let (pending, failed) = if has_data { (pending, failed) } else { (0, failed + pending) };
-    api::AssetCoverage { assets, checked, incomplete, pending, not_analyzed, failed }
+    api::AssetCoverage {
+        assets,
+        checked,
+        incomplete,
+        pending,
+        not_analyzed,
+        failed,
+        updating: coverage.is_updating,
+    }
 }
 
 fn to_row(row: &FindingRow, filter: &AssetFilter, has_kev_data: bool) -> api::FindingRow {
@@ -209,8 +223,8 @@ fn to_row(row: &FindingRow, filter: &AssetFilter, has_kev_data: bool) -> api::Fi
         ticket: row.ticket.as_ref().map(|it| it.row.id),
         origin: to_origin(row.origin),
         teams: row.teams.clone(),
-        first_seen: first_seen.map(|it| it.at.into()),
-        first_seen_estimated: first_seen.is_some_and(|it| it.is_estimate),
+        first_seen: first_seen.map(|it| it.at().into()),
+        first_seen_estimated: first_seen.is_some_and(|it| it.is_estimate()),
         due_at: row.dates.due_at,
         overdue_count: row.dates.overdue_count,
         finding_count: row.tally.total(),

@@ -7,16 +7,23 @@ use kedge_model::tokens::AccountName;
 use kedge_policy::default::DEFAULT_POLICY_ID;
 use kedge_rig::random::Random;
 use kedge_state::{evaluation, image};
+use kedge_storage::blobs::BlobDigest;
 use serde_json::{Value, json};
 use std::fs;
 
-const PACKAGES: [&str; 4] = ["alpha", "beta", "gamma", "delta"];
-const VERSIONS: [&str; 4] = ["1.0", "2.0", "3.0", "4.0"];
-const SEVERITIES: [&str; 4] = ["LOW", "MODERATE", "HIGH", "CRITICAL"];
+pub(super) const PACKAGES: [&str; 4] = ["alpha", "beta", "gamma", "delta"];
+pub(super) const VERSIONS: [&str; 4] = ["1.0", "2.0", "3.0", "4.0"];
+pub(super) const SEVERITIES: [&str; 4] = ["LOW", "MODERATE", "HIGH", "CRITICAL"];
 
 impl Fixture {
     /// Writes advisory `number`, which is about `PACKAGES[number]`. `revision` must increase.
-    fn write_advisory(&self, number: usize, fixed: &str, severity: &str, revision: usize) {
+    pub(super) fn write_advisory(
+        &self,
+        number: usize,
+        fixed: &str,
+        severity: &str,
+        revision: usize,
+    ) {
         let id = format!("PYSEC-2031-{number}");
         let events = json!([{"introduced": "0"}, {"fixed": fixed}]);
         let record = json!({"id": id, "aliases": [format!("CVE-2031-100{number}")],
@@ -28,7 +35,7 @@ impl Fixture {
         fs::write(self.node.path(&path), record.to_string()).unwrap();
     }
 
-    fn write_scores(&self, scores: &[&str]) {
+    pub(super) fn write_scores(&self, scores: &[&str]) {
         let mut table =
             "#model_version:v1,score_date:2030-01-01T00:00:00Z\ncve,epss,percentile\n".to_owned();
         table.extend(
@@ -212,4 +219,37 @@ async fn changes_reach_current_verdicts_and_mark_older_ones_as_outdated() {
     fixture.activate_epss_policy().await;
     admin.until("/kedge/v1/jobs", |_| !fixture.stored(&newer, "epss").1.is_empty()).await;
     assert_eq!(get(admin, "/kedge/v1/jobs").await, jobs);
+}
+
+#[tokio::test]
+async fn a_changed_verdict_is_stored_as_a_small_delta() {
+    let fixture = Fixture::start().await;
+    fixture.activate_epss_policy().await;
+    fixture.write_advisory(0, "9.0", "HIGH", 0);
+    fixture.refresh().await;
+
+    let versions: Vec<String> = (0..80).map(|patch| format!("1.{}", patch * 7919)).collect();
+    let mut packages: Vec<_> = versions.iter().map(|it| (PACKAGES[0], it.as_str())).collect();
+    packages.push((PACKAGES[1], "1.0"));
+    let digest = fixture.add_image("team/app", &python_image(&packages)).await;
+    fixture.finish_jobs().await;
+
+    fixture.write_advisory(1, "9.0", "HIGH", 1);
+    fixture.refresh().await;
+    fixture.wait_for_verdicts().await;
+
+    let (_, history) = fixture.stored(&digest, "epss");
+    let node = fixture.node.node();
+    let mut sizes = Vec::new();
+    for verdict in &history {
+        let blob = BlobDigest::new(*verdict.details.as_bytes());
+        let evaluator = node.system().evaluator();
+        let loaded = evaluator.load_verdict(verdict, &evaluator.memory_budget()).await.unwrap();
+        let bytes = node.handle().blobs().stored_bytes(&blob).unwrap().unwrap();
+        sizes.push((loaded.detail.findings.len(), bytes));
+    }
+
+    let [(changed, delta_bytes), (first, full_bytes)] = sizes[..] else { panic!("{sizes:?}") };
+    assert_eq!(changed, first + 1);
+    assert!(3 * delta_bytes < full_bytes, "{sizes:?}");
 }

@@ -1,14 +1,14 @@
 //! The status of a verdict always describes the newest entry of its history.
 
 use crate::policies::analyzed;
-use crate::world::{World, node};
+use crate::world::{World, add_image, node, user};
 use kedge_artifact::digest::Digest;
 use kedge_artifact::time::Timestamp;
-use kedge_model::command::Command;
+use kedge_model::command::{AddImage, Command};
 use kedge_model::evaluation::{Action, Evaluation};
 use kedge_model::refresh::VerdictUpdate;
 use kedge_model::verdict::{Change, Inputs, LEVEL, VerdictStatus};
-use kedge_state::{evaluation, verdict};
+use kedge_state::{blobs, evaluation, policy, verdict};
 
 fn status(verdict: &Evaluation, valid_until: i64) -> VerdictStatus {
     VerdictStatus {
@@ -49,6 +49,18 @@ pub(crate) fn fill(world: &mut World) {
     let verdict = crate::policies::evaluation(world, Action::Stop);
     let verdict = Evaluation { tag: "h.io/team/app:18".into(), ..verdict };
     store(world, &verdict, None, 10);
+
+    // The alert for this tag gets details that differ from the first verdict's.
+    let image = AddImage { repository: "team/deltas".into(), ..add_image("acme", "deltas") };
+    let (digest, tag) = (image.digest, "h.io/team/deltas:1");
+    world.ok(user("ann", "acme"), Command::AddImage(Box::new(image)));
+
+    let policy = policy::active(&world.kv, &verdict.account).unwrap().unwrap().id;
+    let verdict = Evaluation { digest, tag: tag.into(), policy, ..verdict };
+    for details in [verdict.details, Digest::of(b"a delta")] {
+        let verdict = Evaluation { details, ..verdict.clone() };
+        world.ok(node(), Command::RecordEvaluation(Box::new(verdict)));
+    }
 }
 
 #[test]
@@ -78,4 +90,19 @@ fn a_verdict_without_a_status_deletes_the_previous_status() {
     world.ok(node(), Command::RecordEvaluation(Box::new(go.clone())));
 
     assert_eq!(stored(&world, &stop), (vec![go, stop], Vec::new()));
+}
+
+#[test]
+fn an_alert_keeps_the_base_of_its_details_after_the_image_is_deleted() {
+    let (mut world, first) = world();
+    let details = Digest::of(b"a delta");
+    let changed = Evaluation { details, at: first.at.plus_ms(5), ..first.clone() };
+    store(&mut world, &changed, Some(first.at), 10);
+
+    let Evaluation { account, digest, .. } = first.clone();
+    world.ok(user("ann", "acme"), Command::DeleteImage { account, digest, force: true });
+
+    let referenced = blobs::referenced(&world.kv).unwrap();
+    assert!(stored(&world, &first).0.is_empty());
+    assert!(referenced.contains(&changed.details) && referenced.contains(&first.details));
 }

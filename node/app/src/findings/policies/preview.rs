@@ -240,7 +240,7 @@ fn to_coverage(preview: &Preview) -> PreviewedImages {
         images: preview.image_count,
         looked_at: preview.looked_at_count,
         incomplete: preview.incomplete_count,
-        older_data: preview.older_data_count,
+        older_data: 0,
         not_looked_at: preview.left_out.iter().map(left_out).collect(),
     }
 }

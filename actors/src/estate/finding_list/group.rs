@@ -1,0 +1,215 @@
+//! Sums up the findings of each row on a page.
+//!
+//! An account can have millions of findings, so the loops over them only count and compare dates.
+//! Everything else is done once for each candidate and row.
+
+use super::candidates::{Candidate, Selector};
+use super::counts::Tally;
+use super::dates::FirstSeen;
+use super::query::{Grouping, Rank};
+use super::record::Priority;
+use kedge_artifact::time::Timestamp;
+use kedge_estate::Numbers;
+use std::cmp::Reverse;
+
+/// The earliest dates in a group.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct RowDates {
+    pub first_seen: Option<FirstSeen>,
+    /// Only open findings are due.
+    pub due_at: Option<Timestamp>,
+    pub overdue_count: u64,
+}
+
+/// The findings of one candidate in one group.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Share {
+    count: u32,
+    overdue_count: u32,
+    earliest: FirstSeen,
+    is_running: bool,
+}
+
+impl Share {
+    pub(super) const EMPTY: Self =
+        Self { count: 0, overdue_count: 0, earliest: FirstSeen::LATEST, is_running: false };
+
+    /// `overdue_before` is the result of [`Selector::overdue_before`].
+    #[inline]
+    pub(super) fn add(
+        &mut self,
+        first_seen: FirstSeen,
+        overdue_before: FirstSeen,
+        is_running: bool,
+    ) {
+        self.count += 1;
+        self.overdue_count += u32::from(first_seen < overdue_before);
+        self.earliest = self.earliest.min(first_seen);
+        self.is_running |= is_running;
+    }
+}
+
+/// A set of small numbers.
+#[derive(Default)]
+pub(super) struct BitSet(Vec<u64>);
+
+impl BitSet {
+    fn insert(&mut self, number: usize) {
+        let word = number / 64;
+        if word >= self.0.len() {
+            self.0.resize(word + 1, 0);
+        }
+        self.0[word] |= 1 << (number % 64);
+    }
+
+    pub(super) fn count(&self) -> u64 {
+        self.0.iter().map(|word| u64::from(word.count_ones())).sum()
+    }
+}
+
+/// The details of one row.
+#[derive(Default)]
+pub(super) struct Group<'a> {
+    /// The candidate with the highest priority.
+    pub(super) first: Option<(Priority, &'a Candidate<'a>)>,
+    pub(super) rank: Rank,
+    pub(super) fixed_in: &'a str,
+    pub(super) dates: RowDates,
+    pub(super) tally: Tally,
+    pub(super) vulnerabilities: BitSet,
+    pub(super) packages: BitSet,
+    /// The assets with a selected finding.
+    pub(super) assets: Numbers,
+}
+
+fn earlier<T: Ord>(a: Option<T>, b: Option<T>) -> Option<T> {
+    match (a, b) {
+        (Some(a), Some(b)) => Some(a.min(b)),
+        (a, b) => a.or(b),
+    }
+}
+
+impl RowDates {
+    /// `target_ms` is the result of [`Selector::target_ms`].
+    pub(super) fn add(&mut self, share: Share, target_ms: Option<i64>) {
+        let due_at = target_ms.map(|target| Timestamp::from(share.earliest.at()).plus_ms(target));
+        self.first_seen = earlier(self.first_seen, Some(share.earliest));
+        self.due_at = earlier(self.due_at, due_at);
+        self.overdue_count += u64::from(share.overdue_count);
+    }
+}
+
+impl<'a> Group<'a> {
+    fn add(&mut self, candidate: &'a Candidate<'a>, share: Share, target_ms: Option<i64>) {
+        let entry = candidate.entry;
+        let record = &entry.record;
+        self.tally.add(record, candidate.state, share.count.into(), candidate.is_selected);
+        if !candidate.is_selected {
+            return;
+        }
+
+        self.vulnerabilities.insert(entry.vulnerability);
+        self.packages.insert(entry.package);
+        self.dates.add(share, target_ms);
+
+        // An open finding represents the group even if a decided one has a higher priority.
+        let priority = record.priority(share.is_running);
+        let order = |priority, it: &'a Candidate<'a>| {
+            (it.state, Reverse(priority), &it.entry.record, it.decision.map(|it| it.row.id))
+        };
+        let is_before = |(highest, first)| order(priority, candidate) < order(highest, first);
+        if self.first.is_none_or(is_before) {
+            self.first = Some((priority, candidate));
+        }
+        self.rank.add(record, share.is_running, share.count.into());
+    }
+}
+
+/// Builds the groups of one query.
+pub(super) struct Grouper<'a> {
+    selector: &'a Selector<'a>,
+    /// By asset number.
+    pub(super) is_running: Vec<bool>,
+}
+
+/// An asset's place in [`Grouper::by_assets`].
+#[derive(Clone, Copy)]
+struct Member {
+    group: u32,
+    is_running: bool,
+    has_finding: bool,
+}
+
+impl<'a> Grouper<'a> {
+    pub(super) fn new(selector: &'a Selector<'a>, running: &Numbers) -> Self {
+        Self { selector, is_running: selector.cache.table.mask(running) }
+    }
+
+    /// Adds all findings of a candidate to a group.
+    pub(super) fn add<'c>(&self, group: &mut Group<'c>, candidate: &'c Candidate<'c>) {
+        let Candidate { entry, state, .. } = candidate;
+        let overdue_before = self.selector.overdue_before(entry, *state);
+        let mut share = Share::EMPTY;
+        candidate.for_each_finding(|asset, first_seen| {
+            share.add(first_seen, overdue_before, self.is_running[asset as usize]);
+        });
+        group.add(candidate, share, self.selector.target_ms(entry, *state));
+
+        if candidate.is_selected {
+            group.assets |= &*candidate.assets_without_copy();
+            let is_upgrade = self.selector.query.grouping == Grouping::Upgrade;
+            if is_upgrade && entry.record.is_fixed_after(group.fixed_in) {
+                group.fixed_in = &entry.record.fixed_in;
+            }
+        }
+    }
+
+    /// Returns a group for each of the disjoint sets of assets.
+    pub(super) fn by_assets<'c>(
+        &self,
+        candidates: &'c [Candidate<'c>],
+        sets: &[Numbers],
+    ) -> Vec<Group<'c>> {
+        // The other assets are counted in one further share, which avoids a branch for each finding.
+        let other = u32::try_from(sets.len()).expect("there are fewer groups than assets");
+        let member = |is_running: &bool| Member {
+            group: other,
+            is_running: *is_running,
+            has_finding: false,
+        };
+        let mut members: Vec<Member> = self.is_running.iter().map(member).collect();
+        for (group, set) in (0..).zip(sets) {
+            set.iter().for_each(|number| members[number as usize].group = group);
+        }
+
+        let mut groups: Vec<Group<'c>> = sets.iter().map(|_| Group::default()).collect();
+        let mut shares = vec![Share::EMPTY; sets.len() + 1];
+        for candidate in candidates {
+            let Candidate { entry, state, is_selected, .. } = candidate;
+            let overdue_before = self.selector.overdue_before(entry, *state);
+            candidate.for_each_finding(|asset, first_seen| {
+                let member = &mut members[asset as usize];
+                member.has_finding |= is_selected;
+                shares[member.group as usize].add(first_seen, overdue_before, member.is_running);
+            });
+
+            let target_ms = self.selector.target_ms(entry, *state);
+            let mut take = |group: usize| {
+                let share = std::mem::replace(&mut shares[group], Share::EMPTY);
+                if let Some(group) = groups.get_mut(group).filter(|_| share.count > 0) {
+                    group.add(candidate, share, target_ms);
+                }
+            };
+            if candidate.count < sets.len() as u64 {
+                candidate.for_each_finding(|asset, _| take(members[asset as usize].group as usize));
+            } else {
+                (0..=sets.len()).for_each(take);
+            }
+        }
+
+        for (group, set) in groups.iter_mut().zip(sets) {
+            group.assets = set.iter().filter(|it| members[*it as usize].has_finding).collect();
+        }
+        groups
+    }
+}

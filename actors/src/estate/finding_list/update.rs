@@ -1,0 +1,228 @@
+//! Brings an account's table up to date, before a query or in the background.
+
+use super::cache::Cache;
+use super::feed_update::FeedUpdate;
+use super::filter::AssetFilter;
+use super::from_index::IndexMatcher;
+use super::loader::Loader;
+use super::stored::{self, StoredTable};
+use crate::estate::{Estate, off_thread};
+use crate::limits::{FEED_UPDATE_WAIT, MATCHING_TURN};
+use crate::runtime::fault::Fault;
+use kedge_feeds::dataset::Dataset;
+use kedge_model::tokens::AccountName;
+use kedge_state::account;
+use std::collections::HashMap;
+use std::sync::Arc;
+use tokio::sync::{Mutex, OwnedMutexGuard};
+use tokio::time::{Instant, timeout_at};
+
+/// The cached findings of all accounts.
+#[derive(Default)]
+pub(in crate::estate) struct Caches(parking_lot::Mutex<HashMap<AccountName, Arc<Mutex<Cache>>>>);
+
+type Locked = OwnedMutexGuard<Cache>;
+
+/// An up-to-date cache, and the generation that it reflects.
+type Updated = (Locked, Option<Arc<Dataset>>);
+
+impl Estate {
+    /// Matches the current assets of all accounts, so that queries need not wait.
+    pub(crate) async fn update_findings(&self) -> Result<(), Fault> {
+        let accounts = self.indexer.shared.handle.read(account::list)?;
+        self.caches.0.lock().retain(|name, _| accounts.iter().any(|it| it.name == *name));
+
+        // An unreadable document in one account must not keep the others from being updated.
+        let mut result = Ok(());
+        for account in accounts {
+            result = result.and(self.update_account(&account.name).await);
+        }
+        result
+    }
+
+    async fn update_account(&self, account: &AccountName) -> Result<(), Fault> {
+        if self.indexer.is_rebuilding(Some(account)) {
+            return self.match_indexed(account).await;
+        }
+
+        let all = AssetFilter { needs_details: true, ..AssetFilter::default() };
+        let (mut cache, _) = self.completed(account, &all).await?;
+        let loader = self.loader(account);
+        off_thread(move || {
+            cache.table.compact();
+            stored::save_if_due(cache, &loader);
+            Ok(())
+        })
+        .await
+    }
+
+    /// Adds the findings of the images that are indexed so far. Queries can run meanwhile.
+    async fn match_indexed(&self, account: &AccountName) -> Result<(), Fault> {
+        let (cache, data) = self.updated(account, &AssetFilter::default(), Instant::now()).await?;
+        let Some(data) = data else { return Ok(()) };
+        let indexer = Arc::clone(&self.indexer);
+
+        off_thread(move || {
+            let lock = Arc::clone(OwnedMutexGuard::mutex(&cache));
+            let images = cache.index_candidates(&cache.table.all());
+            let assets = cache.numbered(cache.indexed(&indexer.index, &images).iter());
+            let inputs = Arc::clone(&cache.inputs);
+            drop(cache);
+
+            let found = IndexMatcher::new(&indexer.index, &data, &inputs, &assets).match_all()?;
+
+            let mut cache = lock.blocking_lock();
+            let has_same_data = cache.table.data.as_ref().is_some_and(|it| Arc::ptr_eq(it, &data));
+            if has_same_data && cache.inputs.corrections == inputs.corrections {
+                cache.add_from_index(found);
+            }
+            Ok(())
+        })
+        .await
+    }
+
+    /// Waits for a feed update, and matches the selected assets for as long as that makes progress.
+    /// Works in short turns, between which queries can read the table.
+    pub(super) async fn completed(
+        &self,
+        account: &AccountName,
+        filter: &AssetFilter,
+    ) -> Result<Updated, Fault> {
+        let mut earlier = u64::MAX;
+        loop {
+            let (cache, data) =
+                self.updated(account, filter, Instant::now() + MATCHING_TURN).await?;
+            if let Some(finished) = cache.feed_update.as_ref().map(FeedUpdate::finished) {
+                drop(cache);
+                finished.await;
+                earlier = u64::MAX;
+                continue;
+            }
+
+            let details = if cache.needs_details(filter) { cache.details.missing.len() } else { 0 };
+            // Reading an image's labels can add it to the selected assets, and must still count.
+            let pending = cache.pending(&cache.needed(filter)).len() + 3 * details;
+            if pending == 0 || pending >= std::mem::replace(&mut earlier, pending) {
+                return Ok((cache, data));
+            }
+        }
+    }
+
+    pub(super) async fn cache(&self, account: &AccountName) -> Locked {
+        let shared = Arc::clone(self.caches.0.lock().entry(account.clone()).or_default());
+        shared.lock_owned().await
+    }
+
+    pub(super) fn loader(&self, account: &AccountName) -> Loader {
+        Loader {
+            account: account.clone(),
+            results: Arc::clone(&self.results),
+            matcher: Arc::clone(&self.matcher),
+            indexer: Arc::clone(&self.indexer),
+        }
+    }
+
+    /// Updates the account's cache, and matches the selected assets until `until`. During a long feed
+    /// update, the result has the previous generation.
+    pub(super) async fn updated(
+        &self,
+        account: &AccountName,
+        filter: &AssetFilter,
+        until: Instant,
+    ) -> Result<Updated, Fault> {
+        let loader = self.loader(account);
+        let mut cache = self.cache(account).await;
+        let mut has_matched = false;
+
+        loop {
+            cache = apply_changes(cache, &loader, filter).await?;
+
+            if let Some(update) = &cache.feed_update {
+                let deadline = until.min(update.started + FEED_UPDATE_WAIT);
+                if Instant::now() < deadline && !cache.needed(filter).is_empty() {
+                    let finished = update.finished();
+                    drop(cache);
+                    let _ = timeout_at(deadline, finished).await;
+                    cache = self.cache(account).await;
+                    continue;
+                }
+            }
+
+            let own = (loader.clone(), filter.clone());
+            let fill = move || {
+                let (Loader { indexer, account, .. }, filter) = own;
+                let next = cache.fill(&indexer, &account, &filter)?;
+                let Cache { dates, table, .. } = &mut *cache;
+                dates.update(table, &indexer.shared, &account)?;
+                let unread = cache.next_details(&filter);
+                Ok((cache, next, unread))
+            };
+            let (next, unread);
+            (cache, next, unread) = off_thread(fill).await?;
+
+            // Match at least one asset, so that a slow update cannot prevent all progress.
+            let data = cache.table.data.clone();
+            if (next.is_empty() && unread.is_empty()) || (has_matched && Instant::now() >= until) {
+                return Ok((cache, data));
+            }
+            has_matched = true;
+
+            // An exception that changes meanwhile is found by the next iteration's update.
+            if let Some(data) = data.filter(|_| !next.is_empty()) {
+                let batch = loader.match_assets(next, &cache.inputs, &data, Some(until)).await;
+                let add = move || {
+                    cache.add(batch);
+                    Ok(cache)
+                };
+                cache = off_thread(add).await?;
+            }
+
+            if !unread.is_empty() {
+                // Other queries can run meanwhile, because these blobs never change.
+                drop(cache);
+                let details = loader.details(unread).await;
+                cache = self.cache(account).await;
+                details.into_iter().for_each(|(digest, read)| cache.insert_details(digest, read));
+            }
+        }
+    }
+}
+
+/// Applies everything that needs no matching, and starts a feed update if one is due.
+async fn apply_changes(
+    mut cache: Locked,
+    loader: &Loader,
+    filter: &AssetFilter,
+) -> Result<Locked, Fault> {
+    let active = loader.matcher.dataset().await?;
+    let vex = loader.matcher.vex(&loader.account).await?;
+    let decisions = loader.matcher.decisions(&loader.account).await?;
+    let stored = match &active {
+        Some(active) if !cache.is_restored => StoredTable::open(loader, active).await?,
+        Some(_) | None => None,
+    };
+
+    let loader = loader.clone();
+    let filter = filter.clone();
+    off_thread(move || {
+        let Loader { indexer, account, .. } = &loader;
+        indexer.refresh()?;
+        cache.update(indexer, account, vex)?;
+        cache.derive(indexer, account, decisions, &filter)?;
+
+        cache.is_restored = true;
+        if let Some(stored) = stored
+            && let Some(batch) = stored.read(&loader, &cache.table, &cache.inputs.corrections)
+        {
+            cache.reset(Some(stored.data));
+            cache.add(batch);
+            cache.table.shared.is_modified = false;
+        }
+
+        if let Some(data) = cache.follow(active) {
+            FeedUpdate::start(&mut cache, &loader, data);
+        }
+        Ok(cache)
+    })
+    .await
+}

@@ -1,0 +1,272 @@
+//! The table follows feed updates, and is restored after a restart.
+
+use super::fixture::{Fixture, Upload, get, post, text, upload, with_python};
+use super::oracle::source_report;
+use super::refresh::{PACKAGES, SEVERITIES, VERSIONS};
+use kedge_model::tokens::AccountName;
+use kedge_rig::random::Random;
+use kedge_storage::blobs::BlobDigest;
+use kedge_testkit::image::ImageBuilder;
+use serde_json::{Value, json};
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::PathBuf;
+use std::time::Duration;
+
+const SYSTEMS: [&str; 2] = ["linux", "windows"];
+
+/// Returns a library with the build information that the Go linker writes, and no code.
+fn go_program(version: &str, system: &str) -> Vec<u8> {
+    let modules = format!(
+        "path\tapp\ndep\texample.com/lib\tv{version}.0\t\nbuild\tGOARCH=amd64\nbuild\tGOOS={system}\n"
+    );
+    let list = [
+        &b"\x30\x77\xaf\x0c\x92\x74\x08\x02\x41\xe1\xc1\x07\xe6\xd6\x18\xe6"[..],
+        modules.as_bytes(),
+        b"\xf9\x32\x43\x31\x86\x18\x20\x72\x00\x82\x42\x10\x41\x16\xd8\xf2",
+    ];
+
+    let mut program = b"\x7fELF\x02\x01\x01".to_vec();
+    program.resize(1024, 0);
+    program.extend(b"\xff Go buildinf:\x08\x02");
+    program.resize(1056, 0);
+    for string in [b"go1.22.3".to_vec(), list.concat()] {
+        program.push(u8::try_from(string.len()).unwrap());
+        program.extend(string);
+    }
+    program.resize(4096, 0);
+    program
+}
+
+struct Estate {
+    fixture: Fixture,
+    images: Vec<String>,
+    source: String,
+    /// The revision of the newest advisory.
+    revision: usize,
+}
+
+impl Estate {
+    /// Adds images that share packages and Go programs, a source, and waivers for some of them.
+    async fn start() -> Self {
+        let fixture = Fixture::start().await;
+        let mut images = Vec::new();
+        for number in 0..8 {
+            let program = go_program(VERSIONS[number / 4], SYSTEMS[number % 2]);
+            let base = ImageBuilder::new().layer(&[("usr/lib/libapp.so", &program)]);
+            let packages = [(PACKAGES[number % 4], VERSIONS[number / 2]), (PACKAGES[0], "1.0")];
+            let image = with_python(base, &packages).build();
+            images.push(fixture.add_image(&format!("team/{number}"), &image).await);
+        }
+
+        let packages = &[(PACKAGES[0], "1.0"), (PACKAGES[1], "2.0")];
+        let source = Upload { host: "", name: "firmware", version: "1", packages };
+        let source = upload(&fixture.node.admin, &source).await;
+
+        let mut estate = Self { fixture, images, source, revision: 0 };
+        estate.add_waivers().await;
+        estate.change_advisory(0, "4.0", "HIGH");
+        estate.change_go_advisory("3.0", "linux");
+        estate.fixture.node.sync_feeds().await;
+        estate
+    }
+
+    async fn add_waivers(&self) {
+        let admin = &self.fixture.node.admin;
+        let subject = json!({"vulnerability": "CVE-2031-1001", "image": self.images[1]});
+        post(admin, "/kedge/v1/exceptions", &json!({"subject": subject, "reason": "unused"})).await;
+
+        // The second statement applies nowhere, because gamma does not contain alpha.
+        let alpha = json!([{"@id": "pkg:pypi/alpha@1.0"}]);
+        let statement = |product: String| {
+            json!({"vulnerability": {"name": "CVE-2031-1000"}, "status": "fixed",
+                "products": [{"@id": product, "subcomponents": alpha}]})
+        };
+        let products = [format!("pkg:oci/0@{}", self.images[0]), "pkg:pypi/gamma@2.0".into()];
+        let document = json!({"@context": "https://openvex.dev/ns/v0.2.0", "@id": "vendor",
+            "author": "vendor", "timestamp": "2030-01-01T00:00:00Z", "version": 1,
+            "statements": products.map(statement)});
+        post(admin, "/kedge/v1/vex?name=vendor", &document).await;
+    }
+
+    fn change_advisory(&mut self, number: usize, fixed: &str, severity: &str) {
+        self.revision += 1;
+        self.fixture.write_advisory(number, fixed, severity, self.revision);
+    }
+
+    /// Writes an advisory that applies only to programs for one system.
+    fn change_go_advisory(&mut self, fixed: &str, system: &str) {
+        self.revision += 1;
+        let events = json!([{"introduced": "0"}, {"fixed": format!("{fixed}.0")}]);
+        let record = json!({"id": "GO-2031-0001", "aliases": ["CVE-2031-2000"],
+            "modified": format!("2031-01-01T00:{:02}:00Z", self.revision),
+            "affected": [{"package": {"ecosystem": "Go", "name": "example.com/lib"},
+                "ranges": [{"type": "SEMVER", "events": events}],
+                "ecosystem_specific": {"imports": [{"path": "example.com/lib", "goos": [system]}]}}]});
+
+        let folder = self.fixture.node.path("mirror/vuln.go.dev/ID");
+        fs::create_dir_all(&folder).unwrap();
+        fs::write(folder.join("GO-2031-0001.json"), record.to_string()).unwrap();
+    }
+
+    /// Returns the first page that has the active generation.
+    async fn list(&self, query: &str) -> Value {
+        let is_current = |page: &Value| {
+            assert_eq!(page["coverage"]["checked"], self.images.len() + 1, "{page}");
+            page["coverage"]["updating"] == false
+        };
+        self.fixture.node.admin.until(&format!("/kedge/v1/findings?{query}"), is_current).await
+    }
+
+    /// Compares the list with the findings of each asset, and returns the open findings.
+    async fn check(&self) -> BTreeSet<String> {
+        let describe_row = |row: &Value| {
+            let (vulnerability, package) = (&row["vulnerability"], &row["package"]);
+            let rating = (row["asset"]["kind"] == "image")
+                .then(|| [&vulnerability["severity"], &vulnerability["epss"]]);
+            json!([row["asset"]["id"], vulnerability["advisory"], package["version"], rating])
+        };
+        let page = self.list("group=finding&limit=500").await;
+        let listed = page["rows"].as_array().unwrap().iter().map(describe_row);
+        let listed: BTreeSet<String> = listed.map(|it| it.to_string()).collect();
+
+        let admin = &self.fixture.node.admin;
+        let mut expected = Vec::new();
+        for image in &self.images {
+            let report = get(admin, &format!("/kedge/v1/images/{image}/findings")).await;
+            expected.extend(report["findings"].as_array().unwrap().iter().map(|it| {
+                let rating = [&it["severity"], &it["epss"]["score"]];
+                json!([image, it["vulnerability"], it["package"]["version"], rating])
+            }));
+        }
+        for item in source_report(admin, &self.source).await {
+            expected.push(json!([self.source, item["vuln"], item["package_version"], null]));
+        }
+
+        assert_eq!(listed, expected.iter().map(Value::to_string).collect());
+        assert_eq!(page["finding_count"], expected.len());
+        listed
+    }
+
+    /// Returns the files of the disk cache whose content has `text`.
+    fn cache_files_with(&self, text: &str) -> Vec<PathBuf> {
+        let entries = |path| fs::read_dir(path).into_iter().flatten().flatten().map(|it| it.path());
+        let has_text = |path: &PathBuf| {
+            let content = fs::read(path).ok().and_then(|it| zstd::decode_all(it.get(32..)?).ok());
+            content.is_some_and(|it| String::from_utf8_lossy(&it).contains(text))
+        };
+        entries(self.fixture.node.data_dir().join("cache"))
+            .flat_map(entries)
+            .filter(has_text)
+            .collect()
+    }
+
+    /// Starts without a cache, so that an earlier table with fewer assets is not mistaken for it.
+    async fn store_table(&mut self) {
+        self.fixture.node.stop().await;
+        fs::remove_dir_all(self.fixture.node.data_dir().join("cache")).unwrap();
+        self.fixture.node.restart().await;
+
+        let is_stored = |_: &Value| {
+            self.fixture.node.node().system().tasks().run_now("count_findings");
+            !self.cache_files_with("GO-2031-0001").is_empty()
+                && !self.cache_files_with(&self.generation()).is_empty()
+        };
+        self.fixture.node.admin.until("/kedge/v1/findings?limit=0", is_stored).await;
+    }
+
+    fn generation(&self) -> String {
+        self.fixture.node.node().handle().read(kedge_state::feed::state).unwrap().active.unwrap().id
+    }
+
+    fn remove_sbom(&self, image: &str) {
+        let handle = self.fixture.node.node().handle();
+        let digest = image.parse().unwrap();
+        let image =
+            handle.read(|view| kedge_state::image::get(view, AccountName::admin(), &digest));
+        let blob = BlobDigest::new(*image.unwrap().unwrap().result.unwrap().sbom.as_bytes());
+        assert!(handle.blobs().collect(&blob, Duration::ZERO).unwrap());
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_list_is_complete_and_equals_the_findings_of_each_asset_after_random_updates() {
+    let mut estate = Estate::start().await;
+    let mut random = Random::new(3);
+    let mut pick = || random.below(4) as usize;
+
+    let first = estate.check().await;
+    let count = |advisory: &str| first.iter().filter(|it| it.contains(advisory)).count();
+    assert_eq!(count("GO-2031-0001"), 4, "only the programs for Linux: {first:?}");
+    assert_eq!(count("PYSEC-2031-0"), 9, "all but the first image's: {first:?}");
+
+    let mut results = BTreeSet::new();
+    for round in 0..18 {
+        match round % 3 {
+            0 => estate.change_advisory(pick(), VERSIONS[pick()], SEVERITIES[pick()]),
+            1 => estate.change_go_advisory(VERSIONS[pick()], SYSTEMS[pick() % 2]),
+            _ => {
+                estate.fixture.write_scores(&[0; 4].map(|_| ["0.01", "0.4", "0.5", "0.9"][pick()]))
+            }
+        }
+        estate.fixture.node.sync_feeds().await;
+        results.insert(estate.check().await);
+    }
+    assert!(results.len() > 9, "most updates must change the findings");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn after_a_restart_the_list_needs_neither_sboms_nor_the_index() {
+    let mut estate = Estate::start().await;
+    let rows = estate.list("group=vulnerability").await["rows"].clone();
+    assert!(rows.as_array().unwrap().iter().any(|row| text(&row["key"]) == "CVE-2031-2000"));
+
+    estate.store_table().await;
+    // A statement names the first image, so it is matched through its SBOM.
+    estate.images[1..].iter().for_each(|image| estate.remove_sbom(image));
+    estate.fixture.node.stop().await;
+
+    estate.cache_files_with("site-packages").iter().for_each(|it| fs::remove_file(it).unwrap());
+    fs::remove_dir_all(estate.fixture.node.data_dir().join("cache/estate")).unwrap();
+    estate.fixture.node.restart().await;
+
+    let counts = |rows: &Value| {
+        let rows = rows.as_array().unwrap().iter();
+        rows.map(|row| json!([row["key"], row["findings"], row["states"]])).collect::<Vec<_>>()
+    };
+    assert_eq!(counts(&estate.list("group=vulnerability").await["rows"]), counts(&rows));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_damaged_or_outdated_stored_table_does_not_change_the_list() {
+    let mut estate = Estate::start().await;
+    let before = estate.check().await;
+
+    estate.store_table().await;
+    estate.fixture.node.stop().await;
+    for path in estate.cache_files_with("GO-2031-0001") {
+        let mut bytes = fs::read(&path).unwrap();
+        let middle = bytes.len() / 2;
+        bytes[middle] ^= 0xff;
+        fs::write(path, bytes).unwrap();
+    }
+    estate.fixture.node.restart().await;
+    assert_eq!(estate.check().await, before);
+
+    // As if the node was killed before it stored the table for the next generation.
+    let generation = estate.generation();
+    estate.store_table().await;
+    estate.fixture.node.stop().await;
+    let paths = [estate.cache_files_with("GO-2031-0001"), estate.cache_files_with(&generation)];
+    let table = paths.concat().into_iter().map(|path| (fs::read(&path).unwrap(), path));
+    let table: Vec<_> = table.collect();
+
+    estate.fixture.node.restart().await;
+    estate.change_go_advisory("2.0", "windows");
+    estate.fixture.node.sync_feeds().await;
+    estate.fixture.node.stop().await;
+    table.into_iter().for_each(|(bytes, path)| fs::write(path, bytes).unwrap());
+
+    estate.fixture.node.restart().await;
+    assert_ne!(estate.check().await, before);
+}
