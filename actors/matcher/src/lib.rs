@@ -14,8 +14,7 @@
 //! listed in `suppressed` with the rule that suppressed them.
 //!
 //! Use [`find_matches`] for a single scan. To match many SBOMs, share an [`AdvisoryCache`] and use
-//! [`Matching`], which can also list its lookups, update a result incrementally, and explain why a
-//! vulnerability was not reported.
+//! [`Matching`], which can also list its lookups and explain why a vulnerability was not reported.
 
 pub mod limits;
 
@@ -49,7 +48,6 @@ mod coverage;
 mod run;
 
 mod explain;
-mod incremental;
 mod names;
 mod needs;
 
@@ -71,7 +69,6 @@ pub use channels::{has_extended_support, has_fips_builds, shows_extended_support
 pub use coverage::{NVD_DATA_MISSING, lacks_rating};
 pub use dedupe::highest_epss;
 pub use headers::{KERNEL_HEADERS, KERNEL_HEADERS_SUPPRESSED};
-pub use incremental::DataChanges;
 pub use matchers::kinds::{is_same_name, scheme_of};
 pub use names::{is_in_range, names};
 pub use needs::needed_scopes;

@@ -1,5 +1,6 @@
 //! Determines which advisory data an SBOM needs, before any data is available.
 
+use crate::run::{ImageSetup, PlannedPackage, planned};
 use crate::{AdvisoryCache, MatchOptions, Matching};
 use kedge_artifact::advisory::{
     Advisory, AdvisorySource, Candidate, EndOfLife, Epss, Kev, Scope, SourceError,
@@ -38,6 +39,25 @@ impl AdvisorySource for Everything {
 
     fn end_of_life(&self, _: &str, _: &str) -> Option<EndOfLife> {
         None
+    }
+}
+
+impl Matching<'_> {
+    /// Returns every scope and name that matching looks up. The result depends on the packages, the
+    /// options, and which scopes have data.
+    #[must_use]
+    pub fn lookups(&self) -> BTreeSet<(Scope, String)> {
+        let setup = ImageSetup::of(self);
+        let context = setup.context(self);
+
+        let mut names = BTreeSet::new();
+        for PlannedPackage { plan, .. } in planned(self.sbom, &context) {
+            let keys = plan.lookups.into_iter().map(|lookup| (lookup.scope, lookup.name));
+            // A skipped package becomes a gap as soon as an advisory has its name.
+            let keys = keys.chain(plan.skipped);
+            names.extend(keys.map(|(scope, name)| (scope.clone(), name.into_owned())));
+        }
+        names
     }
 }
 

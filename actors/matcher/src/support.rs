@@ -7,7 +7,7 @@ use kedge_artifact::time::Timestamp;
 use crate::distro::DistroData;
 
 /// Code of the problem that security updates have ended.
-pub(crate) const END_OF_LIFE: &str = "distro_end_of_life";
+const END_OF_LIFE: &str = "distro_end_of_life";
 
 /// Returns true if security updates ended at or before `at`.
 pub(crate) fn has_ended(chosen: &DistroData, at: Option<Timestamp>) -> bool {

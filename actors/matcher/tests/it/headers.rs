@@ -4,7 +4,7 @@ use kedge_artifact::finding::ReasonKind;
 use kedge_artifact::package::Package;
 use kedge_artifact::package::PackageKind::{Apk, Deb, Rpm};
 use kedge_matcher::limits::SEVERITY_LOOKUPS_MAX;
-use kedge_matcher::{AdvisoryCache, DataChanges, MatchOptions, Matching, needed_scopes};
+use kedge_matcher::{AdvisoryCache, MatchOptions, Matching, needed_scopes};
 
 use crate::fixture::*;
 
@@ -62,10 +62,7 @@ fn a_change_of_kernel_advisories_does_not_concern_headers() {
     let source = &feed(vec![row("debian:12", "linux", "CVE-1")]);
     let matching = Matching { sbom: &sbom, source, options, cache: shelf };
     assert!(matching.lookups().is_empty());
-    let earlier = matching.find();
-    let packages = [(scope("debian:12"), "linux".to_owned())].into();
-    let again = matching.find_again(&earlier, &DataChanges { packages, ..DataChanges::default() });
-    assert_eq!(again, Some(earlier));
+
     // The release's data is still needed. Otherwise the coverage would have a gap, and no scan
     // would download the data that closes it.
     assert_eq!(needed_scopes(&sbom, options), [scope("debian:12")].into());

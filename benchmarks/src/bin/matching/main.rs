@@ -1,5 +1,4 @@
-//! Matching benchmarks: single images of 1,000 packages, and a fleet of 10,000 images after one
-//! advisory or all advisories changed.
+//! Matching benchmarks: single images of 1,000 packages, and a fleet of 10,000 images.
 //!
 //! Run by `benchmarks/feeds.sh`. The data is synthetic unless `KEDGE_FEEDS` names a mirror
 //! directory (organized by host and path) with Debian, PyPI, Go, crates.io and Maven data. The
@@ -12,7 +11,7 @@
 
 mod plans;
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::BufReader;
 use std::path::{Path, PathBuf};
@@ -28,7 +27,7 @@ use kedge_artifact::sbom::{Generator, SBOM_SCHEMA, Sbom, Target, TargetKind};
 use kedge_artifact::time::Timestamp;
 use kedge_feeds::dataset::{Dataset, GenerationBuilder, Origin, PartBuilder};
 use kedge_feeds::{Item, Source, parse};
-use kedge_matcher::{AdvisoryCache, DataChanges, MatchOptions, Matching, find_matches};
+use kedge_matcher::{AdvisoryCache, MatchOptions, Matching, find_matches};
 use kedge_version::Scheme;
 
 /// Driver, document name and path in the mirror.
@@ -329,35 +328,10 @@ fn fleet(data: &Data) {
     let options = MatchOptions::default();
     let shelf = AdvisoryCache::new();
     let of = |sbom| Matching { sbom, source: &data.dataset, options: &options, cache: &shelf };
-    let mut index: HashMap<(Scope, String), Vec<usize>> = HashMap::new();
-    let ((), time) = timed(|| {
-        for (number, sbom) in images.iter().enumerate() {
-            for lookup in of(sbom).lookups() {
-                index.entry(lookup).or_default().push(number);
-            }
-        }
-    });
-    println!("{IMAGES} images of 300 packages: index of {} names in {time:.2?}", index.len());
+
     let (found, time) =
         timed(|| images.iter().map(|sbom| of(sbom).find().findings.len()).sum::<usize>());
-    println!("  without a cache: {time:.2?}, {} findings per image", found / IMAGES);
-    // Change the advisories of one common and one rare package.
-    let mut by_use: Vec<(&(Scope, String), &Vec<usize>)> = index
-        .iter()
-        .filter(|((scope, name), _)| {
-            data.known.iter().any(|known| known.name == *name && kind_of(scope).is_some())
-        })
-        .collect();
-    by_use.sort_by_key(|(name, images)| (std::cmp::Reverse(images.len()), *name));
-    for (lookup, concerned) in [by_use[0], by_use[by_use.len() / 2]] {
-        let touched = DataChanges { packages: [lookup.clone()].into(), ..DataChanges::default() };
-        let earlier: Vec<_> = concerned.iter().map(|number| of(&images[*number]).find()).collect();
-        let (again, time) = timed(|| {
-            let pairs = concerned.iter().zip(&earlier);
-            pairs.filter_map(|(n, earlier)| of(&images[*n]).find_again(earlier, &touched)).count()
-        });
-        println!("  after a change of {}: {again} images in {time:.2?}", lookup.1);
-    }
+    println!("{IMAGES} images of 300 packages: {time:.2?}, {} findings per image", found / IMAGES);
 }
 
 fn main() {

@@ -1,4 +1,4 @@
-//! Incremental matching gives the same result as a full run.
+//! A cache that is shared between SBOMs does not change their results.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -6,7 +6,7 @@ use std::sync::Arc;
 use kedge_artifact::advisory::{SeverityRank, SeverityScheme};
 use kedge_artifact::package::Package;
 use kedge_artifact::package::PackageKind::{Deb, Npm, Python};
-use kedge_matcher::{AdvisoryCache, DataChanges, MatchOptions, Matching};
+use kedge_matcher::{AdvisoryCache, MatchOptions, Matching};
 use proptest::prelude::*;
 
 use crate::fixture::*;
@@ -52,57 +52,8 @@ fn data(codes: &[Code], exploited: &BTreeSet<usize>) -> Feed {
     feed
 }
 
-/// Returns the differences between two generations.
-fn difference(
-    old: &[Code],
-    new: &[Code],
-    was: &BTreeSet<usize>,
-    is: &BTreeSet<usize>,
-) -> DataChanges {
-    let mut touched = DataChanges::default();
-    let gone = old.iter().filter(|code| !new.contains(code));
-    let come = new.iter().filter(|code| !old.contains(code));
-    for code in gone.chain(come) {
-        touched.packages.insert((scope(SCOPES[code.0]), NAMES[code.1].to_owned()));
-        touched.vulnerabilities.extend([IDS[code.2], IDS[code.3]].map(str::to_owned));
-    }
-    let rated = was.symmetric_difference(is).map(|id| IDS[*id].to_owned());
-    touched.vulnerabilities.extend(rated);
-    touched
-}
-
 proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
-
-    #[test]
-    fn equals_matching_from_the_start(
-        rows in prop::collection::vec(code(), 0..24),
-        changes in prop::collection::vec((any::<prop::sample::Index>(), code()), 0..3),
-        codes in prop::collection::vec((0..3usize, 0..4usize, 0..4usize), 1..16),
-        exploited in prop::collection::btree_set(0..5usize, 0..3),
-        also_exploited in prop::collection::btree_set(0..5usize, 0..2),
-    ) {
-        let mut changed = rows.clone();
-        for (place, code) in changes {
-            match changed.is_empty() {
-                true => changed.push(code),
-                false => {
-                    let index = place.index(changed.len());
-                    changed[index] = code;
-                }
-            }
-        }
-        let later: BTreeSet<usize> = exploited.union(&also_exploited).copied().collect();
-        let sbom = sbom(distro("debian", "12"), packages(&codes));
-        let options = MatchOptions::default();
-        let (old, new) = (data(&rows, &exploited), data(&changed, &later));
-        let earlier = kedge_matcher::find_matches(&sbom, &old, &options);
-        let whole = kedge_matcher::find_matches(&sbom, &new, &options);
-        let touched = difference(&rows, &changed, &exploited, &later);
-        let shelf = AdvisoryCache::new();
-        let matching = Matching { sbom: &sbom, source: &new, options: &options, cache: &shelf };
-        prop_assert_eq!(matching.find_again(&earlier, &touched), Some(whole));
-    }
 
     #[test]
     fn the_result_does_not_depend_on_earlier_sboms(
@@ -147,14 +98,14 @@ fn equal_packages_share_their_findings_and_keep_their_own_ids() {
 }
 
 #[test]
-fn only_changed_packages_are_looked_up() {
+fn lookups_include_source_packages_and_normalized_names() {
     let packages = vec![
         source(package(Deb, "libssl3", "3.0-1"), "openssl", None),
         package(Npm, "left-pad", "1.0.0"),
         package(Python, "Zope.Interface", "5.0"),
     ];
     let sbom = sbom(distro("debian", "12"), packages);
-    let mut feed = feed(vec![row("npm", "left-pad", "GHSA-1")]).covering(&["debian:12", "pypi"]);
+    let feed = feed(vec![row("npm", "left-pad", "GHSA-1")]).covering(&["debian:12", "pypi"]);
     let (options, shelf) = (MatchOptions::default(), AdvisoryCache::new());
     let matching = |source| Matching { sbom: &sbom, source, options: &options, cache: &shelf };
     let lookups = matching(&feed).lookups();
@@ -162,33 +113,4 @@ fn only_changed_packages_are_looked_up() {
         lookups.iter().map(|(scope, name)| format!("{} {name}", scope.label())).collect();
     let expect = ["debian:12 libssl3", "debian:12 openssl", "npm left-pad", "pypi zope-interface"];
     assert_eq!(names, expect);
-    // Reading from this source would cause a problem.
-    let earlier = matching(&feed).find();
-    feed.broken = true;
-    let shelf = AdvisoryCache::new();
-    let matching = Matching { sbom: &sbom, source: &feed, options: &options, cache: &shelf };
-    assert_eq!(matching.find_again(&earlier, &DataChanges::default()), Some(earlier.clone()));
-    let one = DataChanges {
-        packages: [lookups.last().unwrap().clone()].into(),
-        ..DataChanges::default()
-    };
-    let again = matching.find_again(&earlier, &one).unwrap();
-    assert_eq!(codes(&again), ["advisory_data_unreadable"]);
-    assert_eq!(again.findings, earlier.findings);
-}
-
-#[test]
-fn an_unusable_earlier_result_is_rejected() {
-    let sbom = sbom(None, vec![package(Npm, "a", "1.0.0")]);
-    let (options, shelf) = (MatchOptions::default(), AdvisoryCache::new());
-    let bare = feed(Vec::new());
-    let matching = |source| Matching { sbom: &sbom, source, options: &options, cache: &shelf };
-    let earlier = matching(&bare).find();
-    let full = feed(Vec::new()).covering(&["npm"]);
-    // A new ecosystem appeared, and its rows are not in the diff.
-    assert_eq!(matching(&full).find_again(&earlier, &DataChanges::default()), None);
-    let mut other_rules = earlier.clone();
-    other_rules.engine = "1".into();
-    assert_eq!(matching(&bare).find_again(&other_rules, &DataChanges::default()), None);
-    assert_eq!(matching(&bare).find_again(&earlier, &DataChanges::default()), Some(earlier));
 }
