@@ -13,11 +13,11 @@ pub const KEY_BYTES_MAX: usize = 4 * 1024;
 
 /// Bytes of writes that are buffered in memory before writers must wait for the key-value engine.
 /// During a flush, up to twice this amount is in memory: the buffer being flushed and the next
-/// buffer.
-pub const WRITE_BEHIND_BYTES_MAX: usize = 16 * 1024 * 1024;
+/// buffer. sled blocks readers while it applies a batch, for about 15 ms per MiB.
+pub const WRITE_BEHIND_BYTES_MAX: usize = 2 * 1024 * 1024;
 
-/// Maximum number of buffered keys; see [`WRITE_BEHIND_BYTES_MAX`]. sled blocks readers while it
-/// applies a batch. A batch with half this many keys takes about 20 ms.
+/// Maximum number of buffered keys; see [`WRITE_BEHIND_BYTES_MAX`]. A batch with half this many
+/// keys takes about 20 ms.
 pub const WRITE_BEHIND_KEYS_MAX: usize = 4_096;
 
 /// Size of the in-memory cache of frequently read rows.

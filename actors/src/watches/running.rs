@@ -10,6 +10,7 @@ use crate::limits::{
 use crate::registries::credentials;
 use crate::registries::lookup::ResolvedImage;
 use crate::runtime::fault::Fault;
+use crate::runtime::shared::blocking;
 use futures::{FutureExt as _, StreamExt as _, stream};
 use kedge_artifact::digest::Digest;
 use kedge_artifact::image::Platform;
@@ -246,16 +247,7 @@ impl Watches {
         }
         let names = self.running_names(account, used).await?;
         let now = self.now();
-        let missing = self.shared.handle.read(|view| {
-            let mut missing = Vec::new();
-            for name in &names {
-                let reported = (name.image_digest.as_str(), name.image_tag.as_str());
-                if inventory::image_on(view, account, reported, name.platform.as_ref())?.is_none() {
-                    missing.push(name.clone());
-                }
-            }
-            Ok::<_, StateError>(missing)
-        })?;
+        let missing = self.unknown_names(account, &names).await?;
         let due: Vec<Name> = {
             let mut memory = self.running.lock();
             memory.failed.retain(|(owner, name), _| owner != account || names.contains(name));
@@ -275,6 +267,33 @@ impl Watches {
             self.propose_running(Change::Unreadable(failures)).await?;
         }
         Ok(count)
+    }
+
+    /// Returns the names that identify none of the account's images.
+    async fn unknown_names(
+        &self,
+        account: &AccountName,
+        names: &BTreeSet<Name>,
+    ) -> Result<Vec<Name>, Fault> {
+        let handle = self.shared.handle.clone();
+        let account = account.clone();
+        let names = names.clone();
+
+        let look_up = move || {
+            let mut unknown = Vec::new();
+            for name in names {
+                let reported = (name.image_digest.as_str(), name.image_tag.as_str());
+                let platform = name.platform.as_ref();
+                if handle
+                    .read(|it| inventory::image_on(it, &account, reported, platform))?
+                    .is_none()
+                {
+                    unknown.push(name);
+                }
+            }
+            Ok(unknown)
+        };
+        blocking(move || Ok(look_up())).await?
     }
 
     /// Returns an account's distinct running images.
