@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::PathBuf;
+use std::process::Command;
 use std::time::Duration;
 
 const SYSTEMS: [&str; 2] = ["linux", "windows"];
@@ -213,6 +214,59 @@ async fn the_list_is_complete_and_equals_the_findings_of_each_asset_after_random
         results.insert(estate.check().await);
     }
     assert!(results.len() > 9, "most updates must change the findings");
+}
+
+/// Files that are replaced by named pipes, so that reading them blocks until this value is dropped.
+struct StalledFiles(Vec<PathBuf>);
+
+impl StalledFiles {
+    fn new(paths: Vec<PathBuf>) -> Self {
+        paths.iter().for_each(|path| fs::remove_file(path).unwrap());
+        assert!(Command::new("mkfifo").args(&paths).status().unwrap().success());
+        Self(paths)
+    }
+}
+
+impl Drop for StalledFiles {
+    fn drop(&mut self) {
+        for path in &self.0 {
+            // Readers see an empty file when this writer closes.
+            let _writer = fs::File::options().read(true).write(true).open(path);
+            let _ = fs::remove_file(path);
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn during_a_slow_update_the_list_has_the_previous_findings_and_a_warning() {
+    let mut estate = Estate::start().await;
+    estate.store_table().await;
+    estate.fixture.node.stop().await;
+    estate.fixture.node.restart().await;
+    let before = estate.list("vulnerability=GO-2031-0001").await;
+    assert_eq!(before["finding_count"], 4);
+
+    // The update needs the linked code of Go programs, and so waits for their cached SBOMs.
+    let stalled = StalledFiles::new(estate.cache_files_with("site-packages"));
+    estate.change_go_advisory("1.0", "linux");
+    let admin = &estate.fixture.node.admin;
+    let observe = async {
+        let is_updating = |page: &Value| page["coverage"]["updating"] == true;
+        let page = admin.until("/kedge/v1/findings?vulnerability=GO-2031-0001", is_updating).await;
+        assert_eq!(page["generation"], before["generation"]);
+        assert_eq!(page["finding_count"], 4);
+        assert_eq!(page["coverage"]["checked"], before["coverage"]["checked"]);
+        assert!(page["warnings"].to_string().contains("latest feed update"), "{page}");
+
+        let assets = get(admin, "/kedge/v1/assets").await;
+        assert!(assets["warnings"].to_string().contains("latest feed update"), "{assets}");
+        drop(stalled);
+    };
+    tokio::join!(estate.fixture.node.sync_feeds(), observe);
+
+    let after = estate.list("vulnerability=GO-2031-0001").await;
+    assert_eq!(after["finding_count"], 0);
+    assert!(!after["warnings"].to_string().contains("latest feed update"), "{after}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
