@@ -338,6 +338,7 @@ fn share(parts: Parts) -> Result<Arc<Shared>, StartError> {
     };
     Ok(Arc::new(Shared {
         running: Default::default(),
+        exceptions: Default::default(),
         node: handle.identity().node,
         registry: Client::new(registry_options)?,
         metrics: Metrics::default(),

@@ -14,6 +14,7 @@ use kedge_peer::Identity;
 use kedge_peer::rpc::Serve;
 use kedge_storage::blobs::{BlobDigest, BlobWriter, Blobs};
 use kedge_storage::data_dir::DataDir;
+use kedge_storage::keyspaces::Keyspace;
 use kedge_storage::kv::{KvError, KvStats, View};
 use tokio::sync::broadcast;
 
@@ -144,6 +145,13 @@ impl Handle {
     #[must_use]
     pub fn caller_changes(&self) -> u64 {
         self.inner.storage.state.caller_changes()
+    }
+
+    /// Returns a number that changes with every local write to a keyspace, or `None` during such a
+    /// write. Rows that are read after this call stay valid while the number is unchanged.
+    #[must_use]
+    pub fn revision(&self, keyspace: Keyspace) -> Option<u64> {
+        self.inner.storage.state.revision(keyspace)
     }
 
     /// Reads the local state, which may be stale. The closure runs immediately on this thread; it

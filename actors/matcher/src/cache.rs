@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use kedge_artifact::advisory::{
-    AdvisorySource, Affected, Candidate, Level, Link, Scope, SourceError, Vulnerability,
+    AdvisorySource, Affected, Candidate, Level, Link, Scope, SourceError, Verdict, Vulnerability,
     VulnerabilityStatus,
 };
 use kedge_artifact::problem::Problem;
@@ -19,7 +19,7 @@ use crate::limits::{
 };
 use crate::matchers::Lookup;
 use crate::rating::Assessment;
-use crate::row::{BoundIds, ComparisonError, Place, VersionComparer, Versions};
+use crate::row::{self, BoundIds, ComparisonError, Place, VersionComparer, Versions};
 use crate::shared::RatedDrafts;
 
 /// A cache for one generation of advisory data. It can be shared between threads, and is cleared
@@ -60,8 +60,18 @@ struct VersionPositions {
     places: Arc<Places>,
 }
 
-/// Results by row number, omitting rows for which the version is `Outside`.
-type Places = Vec<(usize, Result<Place, ComparisonError>)>;
+/// Omits the rows for which the version is `Outside`.
+type Places = Vec<RowPlace>;
+
+/// The position of a version relative to one row.
+#[derive(Debug)]
+pub(crate) struct RowPlace {
+    pub(crate) number: usize,
+    pub(crate) place: Result<Place, ComparisonError>,
+    /// Copied from the row, because most rows are long fixed and need not be read again.
+    pub(crate) verdict: Verdict,
+    pub(crate) always_fits: bool,
+}
 
 /// A row prepared for comparison.
 #[derive(Debug)]
@@ -104,11 +114,11 @@ pub(crate) struct Row {
 
 impl Row {
     pub(crate) fn vulnerability(&self) -> &Arc<Vulnerability> {
-        &self.rows.entry(self.number).0.vulnerability
+        &self.rows.candidate(self.number).vulnerability
     }
 
     pub(crate) fn affected(&self) -> &Affected {
-        &self.rows.entry(self.number).0.affected
+        &self.rows.candidate(self.number).affected
     }
 
     /// Returns the record's texts, loading them on first use.
@@ -310,9 +320,13 @@ impl Rows {
         }
         let mut reading = VersionComparer::new(lookup, self.bound_count, options);
         let rows = self.of(lookup.level);
-        let places =
-            rows.map(|(number, row, versions)| (number, reading.place(&row.affected, versions)));
-        let places = places.filter(|(_, place)| !matches!(place, Ok(Place::Outside)));
+        let places = rows.map(|(number, Candidate { affected, .. }, versions)| RowPlace {
+            number,
+            place: reading.place(affected, versions),
+            verdict: affected.verdict,
+            always_fits: row::always_fits(affected),
+        });
+        let places = places.filter(|it| !matches!(it.place, Ok(Place::Outside)));
         let places = Arc::new(places.collect::<Places>());
         let mut placed = placed();
         if placed.len() == VERSIONS_CACHED_MAX {
@@ -325,6 +339,10 @@ impl Rows {
 
     pub(crate) fn has(&self, level: Level) -> bool {
         self.of(level).next().is_some()
+    }
+
+    pub(crate) fn candidate(&self, number: usize) -> &Candidate {
+        self.entry(number).0
     }
 
     fn entry(&self, number: usize) -> (&Candidate, &Versions) {

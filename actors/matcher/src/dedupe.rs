@@ -5,7 +5,7 @@
 //! a CVE record. The other records are listed as related and contribute their severities.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use kedge_artifact::advisory::{AdvisorySource, Epss, Scope, Severity, Vulnerability};
 use kedge_artifact::finding::{MatchEvidence, PackageFinding, Risk};
@@ -26,6 +26,8 @@ pub(crate) struct Draft {
     pub(crate) same: Vec<String>,
     /// True if every record in the cluster is under investigation by the vendor.
     pub(crate) undecided: bool,
+    /// Whether all its CVEs were rejected, once that was looked up.
+    pub(crate) is_rejected: OnceLock<bool>,
 }
 
 /// Hits for the same vulnerability.
@@ -236,7 +238,7 @@ fn draft(
             },
         },
     };
-    Draft { finding: Arc::new(finding), same, undecided }
+    Draft { finding: Arc::new(finding), same, undecided, is_rejected: OnceLock::new() }
 }
 
 /// Returns the records' severities. An erratum has the severity of its worst CVE. That severity is

@@ -85,13 +85,13 @@ fn original_erratum<'a>(cve: &str, examined: &'a PackageRows<'_>) -> Option<&'a 
     }
 
     let reissued = hit.vulnerability().published?;
-    let original = examined.fixed.iter().find(|row| {
-        let record = row.vulnerability();
+    let original = examined.fixed().find(|row| {
+        let record = &row.vulnerability;
         lists(record, cve)
-            && fixed_minor_release(row.affected()) == Some(installed)
+            && fixed_minor_release(&row.affected) == Some(installed)
             && record.published.is_some_and(|date| reissued.days_since(date) <= REISSUE_DAYS_MAX)
     });
-    original.map(|row| &row.vulnerability().id)
+    original.map(|row| &row.vulnerability.id)
 }
 
 fn lists(record: &Vulnerability, cve: &str) -> bool {

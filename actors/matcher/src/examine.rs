@@ -4,12 +4,12 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use kedge_artifact::advisory::{AdvisorySource, Affected, Verdict, Vulnerability};
+use kedge_artifact::advisory::{AdvisorySource, Affected, Candidate, Verdict, Vulnerability};
 use kedge_artifact::package::Package;
 use kedge_artifact::problem::{Problem, ProblemSeverity};
 
 use crate::MatchOptions;
-use crate::cache::{AdvisoryCache, Row, Rows, Texts};
+use crate::cache::{AdvisoryCache, Row, RowPlace, Rows, Texts};
 use crate::channels::Channels;
 use crate::ids::{self, Ids};
 use crate::limits::ROWS_MAX;
@@ -66,8 +66,8 @@ pub(crate) struct PackageRows<'l> {
     pub(crate) undecided: Vec<Hit<'l>>,
     /// Explicitly not affected.
     pub(crate) not_affected: Ids,
-    /// Fixed in the installed version or earlier.
-    pub(crate) fixed: Vec<Row>,
+    /// See [`Self::fixed`]. The rows of each lookup, with the numbers of those that are fixed.
+    fixed: Vec<(Arc<Rows>, Vec<usize>)>,
     /// Rows of subscribed channels that contain the version, so an update is available.
     pub(crate) channel_hits: Vec<Hit<'l>>,
     /// Fixed in the installed version according to a support channel.
@@ -86,6 +86,11 @@ pub(crate) struct Verdicts {
 impl PackageRows<'_> {
     fn is_silent(&self) -> bool {
         self.hits.is_empty() && self.undecided.is_empty() && self.not_affected.is_empty()
+    }
+
+    /// Returns the rows that are fixed in the installed version or earlier.
+    pub(crate) fn fixed(&self) -> impl Iterator<Item = &Candidate> {
+        self.fixed.iter().flat_map(|(rows, numbers)| numbers.iter().map(|it| rows.candidate(*it)))
     }
 
     /// Drops the hits for other vulnerabilities before their texts are loaded.
@@ -116,7 +121,7 @@ impl PackageRows<'_> {
     pub(crate) fn verdicts(self) -> Verdicts {
         let open = self.hits.iter().flat_map(|hit| ids::covered_ids(hit.vulnerability()));
         let open: Ids = open.cloned().collect();
-        let fixed = self.fixed.iter().flat_map(|row| ids::covered_ids(row.vulnerability()));
+        let fixed = self.fixed().flat_map(|row| ids::covered_ids(&row.vulnerability));
         let fixed = fixed.filter(|id| !open.contains(*id)).cloned().collect();
         Verdicts { not_affected: self.not_affected, open, fixed }
     }
@@ -223,18 +228,28 @@ impl<'a> Examiner<'a> {
             return;
         }
         let nearest = lookup.is_short().then(|| Nearest::of(package, rows, lookup));
-        for (number, place) in rows.places(lookup, self.options).iter() {
-            let row = rows.row(*number);
-            if row::fits(row.affected(), package, context).is_err()
-                || nearest.as_ref().is_some_and(|nearest| !nearest.has(row.affected()))
-            {
-                continue;
-            }
+        let applies = |it: &&RowPlace| {
+            let affected = || &rows.candidate(it.number).affected;
+            (it.always_fits || row::fits(affected(), package, context).is_ok())
+                && nearest.as_ref().is_none_or(|nearest| nearest.has(affected()))
+        };
+
+        let places = rows.places(lookup, self.options);
+        let mut fixed = Vec::with_capacity(places.len());
+        for RowPlace { number, place, verdict, .. } in places.iter().filter(applies) {
             match place {
-                Ok(place) => classify(row, *place, lookup, into),
-                Err(undecided) => self.report(undecided, row.vulnerability(), package, lookup),
+                Ok(Place::Fixed)
+                    if *verdict == Verdict::Affected && lookup.role != Role::Channel =>
+                {
+                    fixed.push(*number);
+                }
+                Ok(place) => classify(rows.row(*number), *place, lookup, into),
+                Err(error) => {
+                    self.report(error, &rows.candidate(*number).vulnerability, package, lookup);
+                }
             }
         }
+        into.fixed.push((Arc::clone(rows), fixed));
     }
 
     /// Returns the texts of a hit's record. If they cannot be read, records a problem and returns
@@ -317,13 +332,12 @@ fn classify<'l>(row: Row, place: Place, lookup: &'l Lookup<'l>, into: &mut Packa
         }
         (Verdict::Affected, Place::Inside(part)) => into.hits.push(Hit { row, lookup, part }),
         (Verdict::Affected, Place::Fixed) if channel => into.channel_fixed.extend(record_ids()),
-        (Verdict::Affected, Place::Fixed) => into.fixed.push(row),
         (Verdict::Unaffected, Place::Inside(_)) => into.not_affected.extend(record_ids()),
         (Verdict::UnderInvestigation, Place::Inside(part)) if !channel => {
             into.undecided.push(Hit { row, lookup, part });
         }
         (Verdict::UnderInvestigation, Place::Inside(_) | Place::Fixed | Place::Outside)
         | (Verdict::Unaffected, Place::Fixed | Place::Outside)
-        | (Verdict::Affected, Place::Outside) => {}
+        | (Verdict::Affected, Place::Fixed | Place::Outside) => {}
     }
 }

@@ -16,6 +16,7 @@ use kedge_artifact::finding::PackageFinding;
 use kedge_artifact::problem::Problem;
 
 use crate::cache::{self, AdvisoryCache};
+use crate::dedupe::Draft;
 use crate::limits::SEVERITY_LOOKUPS_MAX;
 use crate::severity;
 
@@ -142,8 +143,21 @@ impl<'a> Ratings<'a> {
 
     /// Returns true if the finding has CVEs and all of them were rejected. Other feeds may still
     /// list a CVE after NVD has rejected it.
-    pub(crate) fn is_rejected(&mut self, finding: &PackageFinding) -> bool {
-        !finding.cves.is_empty() && finding.cves.iter().all(|cve| self.read(cve).is_rejected)
+    pub(crate) fn is_rejected(&mut self, draft: &Draft) -> bool {
+        if let Some(known) = draft.is_rejected.get() {
+            return *known;
+        }
+
+        let finding = &draft.finding;
+        let is_rejected = !finding.is_malware()
+            && !finding.cves.is_empty()
+            && finding.cves.iter().all(|cve| self.read(cve).is_rejected);
+
+        // A failed read must be reported for each SBOM.
+        if self.problems.is_empty() {
+            let _ = draft.is_rejected.set(is_rejected);
+        }
+        is_rejected
     }
 
     fn read(&mut self, cve: &str) -> Arc<Assessment> {

@@ -327,6 +327,13 @@ pub(crate) fn fits(
     Ok(())
 }
 
+/// Returns true if [`fits`] accepts the row for every package.
+pub(crate) fn always_fits(row: &Affected) -> bool {
+    row.qualifiers.architectures.is_empty()
+        && row.qualifiers.module.is_none()
+        && row.scope != Scope::Cpe
+}
+
 fn architecture_fits(row: &Affected, package: &Package) -> bool {
     let wanted = &row.qualifiers.architectures;
     let Some(architecture) = package.architecture.as_deref() else { return true };

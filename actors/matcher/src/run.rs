@@ -261,9 +261,7 @@ impl<'a> Run<'a> {
             // This rule is checked last because it reads NVD's record, which is unnecessary if
             // another rule has already suppressed the finding.
             let rejected = || {
-                let is_rejected =
-                    !draft.finding.is_malware() && ratings.is_rejected(&draft.finding);
-                is_rejected.then(|| (REJECTED, "the CVE was rejected".to_owned()))
+                ratings.is_rejected(draft).then(|| (REJECTED, "the CVE was rejected".to_owned()))
             };
             let by_rule = suppressor.suppress(draft).or_else(rejected);
             let by_rule = by_rule.map(|(rule, reason)| (rule.to_owned(), reason));

@@ -15,7 +15,7 @@ use kedge_model::decision::{Action, Coverage, Decision, Scope, Status, Subject};
 use kedge_model::tokens::AccountName;
 use kedge_state::decision;
 use parking_lot::Mutex;
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -99,6 +99,8 @@ impl ActiveDecision {
 #[derive(Debug, Default)]
 pub(crate) struct ActiveDecisions {
     pub(crate) all: Vec<Arc<ActiveDecision>>,
+    /// The vulnerability IDs in the decisions that close findings.
+    closed_ids: Arc<HashSet<String>>,
     revision: u64,
     /// The period in which no decision expires.
     pub(crate) valid: Range<Timestamp>,
@@ -116,8 +118,7 @@ impl ActiveDecisions {
 
     /// Like [`Self::may_close`], for any version of the package.
     pub(crate) fn may_name(&self, finding: &Finding) -> bool {
-        let ids = [finding.display_id(), &finding.vulnerability];
-        self.closing().any(|it| ids.iter().any(|id| it.coverage.subjects.contains_key(*id)))
+        is_named(&self.closed_ids, finding)
     }
 
     /// Returns the repositories that closing decisions are limited to.
@@ -148,8 +149,12 @@ impl ActiveDecisions {
             let applies = scope == Scope::Account || places.iter().any(Option::is_some);
             applies.then(|| AssetDecision { decision: Arc::clone(decision), places })
         });
-        AssetDecisions(applicable.collect())
+        AssetDecisions { all: applicable.collect(), closed_ids: Arc::clone(&self.closed_ids) }
     }
+}
+
+fn is_named(ids: &HashSet<String>, finding: &Finding) -> bool {
+    ids.contains(finding.display_id()) || ids.contains(&finding.vulnerability)
 }
 
 /// The advisory's ID also matches, because an advisory may get its CVE after the decision.
@@ -185,11 +190,15 @@ impl AssetDecision {
 
 /// The decisions about one asset, newest first.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct AssetDecisions(Vec<AssetDecision>);
+pub(crate) struct AssetDecisions {
+    all: Vec<AssetDecision>,
+    /// See [`ActiveDecisions::closed_ids`].
+    closed_ids: Arc<HashSet<String>>,
+}
 
 impl AssetDecisions {
     pub(crate) fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.all.is_empty()
     }
 
     /// Returns a cache key that extends `mark` with these decisions.
@@ -206,22 +215,26 @@ impl AssetDecisions {
             let is_everywhere = *scope == Scope::Account;
             format!("\n{id} {coverage} {is_everywhere} {} {}", places.join(","), decision.reason())
         };
-        let lines: String = self.0.iter().map(line).collect();
+        let lines: String = self.all.iter().map(line).collect();
         Digest::of(format!("{mark}{lines}").as_bytes()).hex()
     }
 
     /// A finding is closed if every repository in which it is open has a decision for it.
     fn closing(&self, finding: &Finding, partly_closed: &PartlyClosed) -> Option<&ActiveDecision> {
-        let repositories = || 0..self.0.first().map_or(0, |first| first.places.len());
-        let is_covered = |repository| self.0.iter().any(|it| it.covers(finding, repository));
+        if !is_named(&self.closed_ids, finding) {
+            return None;
+        }
+
+        let repositories = || 0..self.all.first().map_or(0, |first| first.places.len());
+        let is_covered = |repository| self.all.iter().any(|it| it.covers(finding, repository));
         let open = partly_closed.open_under(finding);
         let is_open = |repository: &usize| open.is_none_or(|bits| bits & (1 << repository) != 0);
         if !repositories().filter(is_open).all(is_covered) {
             return None;
         }
 
-        let complete = self.0.iter().find(|it| repositories().all(|at| it.covers(finding, at)));
-        let partial = || self.0.iter().find(|it| repositories().any(|at| it.covers(finding, at)));
+        let complete = self.all.iter().find(|it| repositories().all(|at| it.covers(finding, at)));
+        let partial = || self.all.iter().find(|it| repositories().any(|at| it.covers(finding, at)));
         complete.or_else(partial).map(|it| &*it.decision)
     }
 }
@@ -279,7 +292,11 @@ impl DecisionCache {
             loaded.insert(row.coverage, Arc::clone(&coverage));
             all.push(Arc::new(ActiveDecision { row, coverage }));
         }
-        let active = Arc::new(ActiveDecisions { all, revision, valid });
+
+        let closing = all.iter().filter(|it| it.row.action.closes_findings());
+        let closed_ids = closing.flat_map(|it| it.coverage.vulnerabilities()).cloned().collect();
+        let active =
+            Arc::new(ActiveDecisions { all, closed_ids: Arc::new(closed_ids), revision, valid });
         self.0.lock().insert(account.clone(), Arc::clone(&active));
         Ok(active)
     }

@@ -316,6 +316,12 @@ impl Evaluator {
         Ok(verdicts)
     }
 
+    /// Drops an image's SBOM and findings from memory; see [`Results::evict`].
+    pub(crate) fn evict(&self, image: &Image) {
+        self.results.evict(image);
+        self.matcher.evict(image);
+    }
+
     /// Limits the tags to evaluate to `IMAGE_TAGS_MAX`. Other tags are evaluated on request.
     pub(crate) async fn representative(
         &self,

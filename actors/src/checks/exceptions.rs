@@ -1,28 +1,20 @@
 //! Converts exceptions to statements, which the matcher applies along with those from VEX
 //! documents.
 
+use crate::checks::active_exceptions::{self, ActiveExceptions};
 use crate::checks::vex::Statements;
 use crate::checks::{annotations, names};
 use crate::runtime::fault::Fault;
 use crate::runtime::shared::Shared;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::finding::Finding;
-use kedge_artifact::vex::{Statement, StatementSource, Status};
+use kedge_artifact::vex::{Statement, StatementError, StatementSource, Status};
 use kedge_assess::Name;
 use kedge_matcher::MatchOptions;
 use kedge_model::asset::StoredAsset;
 use kedge_model::exception::{Exception, Scope};
-use kedge_model::tokens::AccountName;
 use std::fmt::Write as _;
 use std::sync::Arc;
-
-/// Returns the account's exceptions that are currently in effect.
-pub(crate) fn of_account(shared: &Shared, account: &AccountName) -> Result<Vec<Exception>, Fault> {
-    let now = shared.now();
-    let mut all = shared.handle.read(|view| kedge_state::exception::list(view, account))?;
-    all.retain(|exception| exception.is_active_at(now));
-    Ok(all)
-}
 
 /// Returns true if any of the exceptions may cover the finding.
 pub(crate) fn may_cover(exceptions: &[Exception], finding: &Finding) -> bool {
@@ -64,40 +56,70 @@ pub(crate) fn add_to_statements(
     name: &Name,
 ) -> Result<Arc<Statements>, Fault> {
     let digest = asset.digest();
-    let mut own = of_account(shared, asset.account())?;
     let repository = repository_of(name);
-    own.retain(|exception| includes(&exception.subject.scope, &digest, &repository));
+    let all = active_exceptions::of_account(shared, asset.account())?;
+    let applies = |it: &Exception| includes(&it.subject.scope, &digest, &repository);
+    let is_included: Vec<bool> = all.iter().map(applies).collect();
 
-    let noted = annotations::of_image(shared, asset)?;
-    if own.is_empty() && noted.is_empty() {
+    let annotations = annotations::of_image(shared, asset)?;
+    if !is_included.contains(&true) && annotations.is_empty() {
         return Ok(base);
     }
 
     let digest = digest.to_string();
-    // The text of an exception need not be hashed, because replacing an exception creates a new
-    // exception.
-    let mut named = format!("{}\n{digest}", base.mark);
-    for exception in &own {
-        let _ = write!(named, "\n{} {}", exception.id, exception.created_at);
+    let mut key = format!("{}\n{digest}", base.mark);
+    key.extend((0..all.len()).filter(|it| is_included[*it]).map(|it| all.key_line(it)));
+    for annotation in &annotations {
+        let _ = write!(key, "\n{} {}", annotation.id(), annotation.updated_at);
     }
-    for annotation in &noted {
-        let _ = write!(named, "\n{} {}", annotation.id(), annotation.updated_at);
+
+    let annotations = annotations.iter().map(|it| annotations::statement(it, &digest)).collect();
+    let own = AssetStatements { all, is_included, digest: digest.clone(), annotations };
+    let options = with_own_statements(&base.options, own, digest);
+    Ok(Arc::new(base.with(Digest::of(key.as_bytes()).hex(), options)))
+}
+
+/// Converts only the exceptions that matching asks for.
+#[derive(Debug)]
+struct AssetStatements {
+    all: Arc<ActiveExceptions>,
+    /// By position in `all`.
+    is_included: Vec<bool>,
+    digest: String,
+    annotations: Vec<Statement>,
+}
+
+impl AssetStatements {
+    fn exceptions_for(&self, vulnerability: &str) -> impl Iterator<Item = &Exception> {
+        let positions = self.all.positions_for(vulnerability).iter();
+        positions.filter(|it| self.is_included[**it]).map(|it| &self.all[*it])
     }
-    let noted = noted.iter().map(|it| annotations::statement(it, &digest));
-    let statements: Vec<Statement> =
-        own.iter().map(|it| statement(it, &digest)).chain(noted).collect();
-    let options = with_own_statements(&base.options, statements, digest);
-    Ok(Arc::new(base.with(Digest::of(named.as_bytes()).hex(), options)))
+}
+
+impl StatementSource for AssetStatements {
+    fn about(
+        &self,
+        vulnerability: &str,
+        is_known: &dyn Fn(&str) -> bool,
+    ) -> Result<Vec<Statement>, StatementError> {
+        let exceptions = self.exceptions_for(vulnerability).map(|it| statement(it, &self.digest));
+        Ok(exceptions.chain(self.annotations.about(vulnerability, is_known)?).collect())
+    }
+
+    fn may_be_about(&self, vulnerability: &str) -> bool {
+        self.exceptions_for(vulnerability).next().is_some()
+            || self.annotations.may_be_about(vulnerability)
+    }
 }
 
 /// Adds statements whose product is the asset with this digest.
 pub(crate) fn with_own_statements(
     base: &MatchOptions,
-    statements: Vec<Statement>,
+    statements: impl StatementSource + 'static,
     digest: String,
 ) -> MatchOptions {
     let mut options = base.clone();
-    options.vex.push(Arc::new(statements) as Arc<dyn StatementSource>);
+    options.vex.push(Arc::new(statements));
     options.products.push(digest);
     options
 }

@@ -355,6 +355,12 @@ impl Matcher {
         Ok(matches)
     }
 
+    /// Drops an asset's findings from memory.
+    pub(crate) fn evict(&self, asset: &dyn StoredAsset) {
+        let content = asset.result().map(|result| result.sbom_content);
+        free(self.recent.remove(|(key, _)| Some(*key) == content));
+    }
+
     /// Returns the generation's row cache, which is shared between SBOMs.
     fn row_cache(&self, dataset: Option<&Dataset>) -> Arc<AdvisoryCache> {
         let Some(dataset) = dataset else { return Arc::default() };

@@ -6,6 +6,7 @@
 //! `verdicts` stores the result with the keys of its `inputs`. `preview` shows how another policy
 //! would change the verdicts, and `prediction` how other packages would.
 
+pub(crate) mod active_exceptions;
 pub mod alerts;
 pub mod annotations;
 mod cached_facts;

@@ -13,16 +13,15 @@ pub(crate) struct NamedWaivers {
 
 impl NamedWaivers {
     pub(super) fn new(
-        exceptions: Vec<Exception>,
+        exceptions: &[Exception],
         decisions: &ActiveDecisions,
         has_vex: bool,
     ) -> Self {
-        let excepted =
-            exceptions.into_iter().filter_map(|exception| match exception.subject.scope {
-                Scope::Repository(name) => Some(name),
-                Scope::Account | Scope::Image(_) => None,
-            });
-        Self { repositories: excepted.chain(decisions.repositories().cloned()).collect(), has_vex }
+        let excepted = exceptions.iter().filter_map(|exception| match &exception.subject.scope {
+            Scope::Repository(name) => Some(name),
+            Scope::Account | Scope::Image(_) => None,
+        });
+        Self { repositories: excepted.chain(decisions.repositories()).cloned().collect(), has_vex }
     }
 
     /// Returns true if a waiver may apply in only some of an image's repositories. An attached

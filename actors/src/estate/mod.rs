@@ -42,7 +42,7 @@ pub(crate) use subjects::ReportImage;
 pub use summary::Summary;
 
 use crate::checks::matcher::Matcher;
-use crate::checks::{annotations, corrections, exceptions};
+use crate::checks::{active_exceptions, annotations, corrections, exceptions};
 use crate::images::results::Results;
 use crate::limits::INDEX_WAIT_TIMEOUT;
 use crate::runtime::fault::Fault;
@@ -324,7 +324,7 @@ impl Estate {
             return Ok(ImageMatches { images: Vec::new(), is_more: false, indexed });
         };
         let has_vex = !self.matcher.vex(account).await?.mark.is_empty();
-        let accepted = exceptions::of_account(&self.indexer.shared, account)?;
+        let accepted = active_exceptions::of_account(&self.indexer.shared, account)?;
         let decisions = self.matcher.decisions(account).await?;
         let corrected = corrections::of_account(&self.indexer.shared, account)?;
         let corrected: Vec<_> = corrected.iter().map(|it| corrections::rule(&it.rule)).collect();

@@ -17,11 +17,12 @@ use crate::estate::Estate;
 use crate::images::results::Results;
 use crate::limits::{REFRESH_DEADLINE, REFRESHED_AT_A_TIME};
 use crate::runtime::fault::Fault;
+use crate::runtime::pinned;
 use crate::runtime::pool::{JobError, Work};
 use crate::runtime::shared::{Shared, blocking};
 use crate::services::Services;
 use changes::{Difference, difference};
-use futures::{StreamExt, TryStreamExt};
+use futures::{FutureExt, TryStreamExt};
 use kedge_artifact::digest::Digest;
 use kedge_model::command::{Command, ImageChange, RecordChanges};
 use kedge_model::image::Image;
@@ -39,6 +40,7 @@ use waived::WaivedIds;
 type ImageKey = (AccountName, Digest);
 
 /// The refresh job.
+#[derive(Clone)]
 pub struct RefreshImages {
     shared: Arc<Shared>,
     results: Arc<Results>,
@@ -75,8 +77,14 @@ impl Work for RefreshImages {
         let update = Arc::new(self.compare_generations(before, after).await?);
         let selection = self.select(&update, job.created_at).await?;
         let level = self.shared.handle.read(version::level).map_err(Fault::from)?;
-        let run =
-            Run { services: self, job, update, selection, level, waived: WaivedIds::default() };
+        let run = Arc::new(Run {
+            services: self.clone(),
+            job,
+            update,
+            selection,
+            level,
+            waived: WaivedIds::default(),
+        });
         let result = run.refresh(done).await;
         self.matcher.drop_inactive_caches().await;
         result?;
@@ -85,8 +93,8 @@ impl Work for RefreshImages {
 }
 
 /// One attempt at a refresh.
-struct Run<'a> {
-    services: &'a RefreshImages,
+struct Run {
+    services: RefreshImages,
     job: Job,
     update: Arc<Update>,
     selection: Selection,
@@ -98,24 +106,40 @@ struct Run<'a> {
 /// A changed image, with the details for notifications.
 type ChangedImage = (ImageChange, ImageImpact);
 
-impl Run<'_> {
+impl Run {
     /// Records each batch while the next one is computed. `done` is the last image whose events an
     /// earlier attempt recorded.
-    async fn refresh(&self, done: Option<ImageKey>) -> Result<(), Fault> {
+    async fn refresh(self: &Arc<Self>, done: Option<ImageKey>) -> Result<(), Fault> {
         let images = &self.selection.images;
         let remaining = &images[images.partition_point(|key| Some(key) <= done.as_ref())..];
 
         let mut changed = Vec::new();
         for batch in remaining.chunks(REFRESHED_AT_A_TIME) {
-            let next: Vec<_> = batch.iter().map(|key| self.refresh_image(key)).collect();
-            let next = futures::stream::iter(next).buffered(self.services.processors + 1);
-            (changed, ()) = futures::try_join!(next.try_collect(), self.record(changed))?;
+            (changed, ()) = futures::try_join!(self.refresh_batch(batch), self.record(changed))?;
         }
         self.record(changed).await
     }
 
-    async fn record(&self, changed: Vec<Option<ChangedImage>>) -> Result<(), Fault> {
-        let changed: Vec<ChangedImage> = changed.into_iter().flatten().collect();
+    /// The result has the order of `keys`, which the cursor depends on.
+    async fn refresh_batch(
+        self: &Arc<Self>,
+        keys: &[ImageKey],
+    ) -> Result<Vec<ChangedImage>, Fault> {
+        let refresh = |key: &ImageKey| {
+            let this = Arc::clone(self);
+            let key = key.clone();
+            async move { this.refresh_image(&key).await }.boxed()
+        };
+        let futures: Vec<_> = keys.iter().map(refresh).collect();
+        let results = pinned::run(futures.into_iter(), self.services.processors, keys.len());
+
+        let results: Vec<Option<ChangedImage>> = results.try_collect().await?;
+        let mut changed: Vec<ChangedImage> = results.into_iter().flatten().collect();
+        changed.sort_by(|(a, _), (b, _)| (&a.account, a.digest).cmp(&(&b.account, b.digest)));
+        Ok(changed)
+    }
+
+    async fn record(&self, changed: Vec<ChangedImage>) -> Result<(), Fault> {
         for changed in changed.chunks(CHANGES_MAX) {
             let done = changed.last().map(|(it, _)| (it.account.clone(), it.digest));
             self.services.shared.propose(self.record_command(changed, done)).await?;
@@ -155,7 +179,7 @@ impl Run<'_> {
     /// Compares an image's findings in both generations. Returns `None` if there is nothing to
     /// report.
     async fn compare(&self, image: &Image) -> Result<Option<Difference>, Fault> {
-        let RefreshImages { shared, results, matcher, .. } = self.services;
+        let RefreshImages { shared, results, matcher, .. } = &self.services;
         if let Some(changes) = shared.handle.read(|view| self.update.changes(view, image))
             && !self.waived.may_cover(shared, matcher, image, &changes).await?
         {
@@ -172,6 +196,7 @@ impl Run<'_> {
                 return Ok(None);
             }
         };
+        results.evict(image);
 
         let before = matcher.with_inputs(self.update.before.clone(), Arc::clone(&statements));
         let after = matcher.with_inputs(Some(Arc::clone(&self.update.after)), statements);

@@ -155,6 +155,12 @@ impl Results {
         free(self.recent.insert(blob, sbom.packages.len(), sbom));
     }
 
+    /// Drops an image's SBOM from memory, so that a pass over all images does not displace those that
+    /// users are reading.
+    pub(crate) fn evict(&self, image: &Image) {
+        free(self.recent.remove(|key| image.result.as_ref().is_some_and(|it| it.sbom == *key)));
+    }
+
     /// Returns the file list and the results of the optional analyzers.
     pub async fn contents(&self, image: &Image) -> Result<Contents, Fault> {
         let bytes = self.shared.get_document(result(image)?.files).await?;

@@ -11,19 +11,21 @@ mod division;
 pub mod freshness;
 mod scan;
 
+use crate::checks::evaluator::Evaluator;
 use crate::checks::verdicts::NewVerdict;
 use crate::limits::{
     RECONCILE_ERROR_PAUSE, RECONCILE_IDLE_MAX, RECONCILE_PAUSE_FACTOR, REEVALUATED_AT_A_TIME,
     REFRESHED_AT_A_TIME,
 };
-use crate::runtime::duty;
 use crate::runtime::fault::Fault;
 use crate::runtime::shared::blocking;
+use crate::runtime::{duty, pinned};
 use crate::services::Services;
 use attempts::{Attempt, Attempts, VerdictKey};
 use division::Share;
 use freshness::AccountInputs;
-use futures::{StreamExt, stream};
+use futures::StreamExt;
+use futures::future::BoxFuture;
 use kedge_artifact::time::Timestamp;
 use kedge_model::account::AccountState;
 use kedge_model::alert;
@@ -38,6 +40,9 @@ use kedge_storage::kv::View;
 use scan::OutdatedAsset;
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::ops::Range;
+use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
@@ -186,7 +191,7 @@ async fn take_turn(
         // A node that lags behind would store verdicts for outdated inputs.
         services.shared.handle.confirm_read().await?;
     }
-    evaluate_all(services, &current, &own, &mut progress.attempts).await
+    evaluate_all(services, current, own, &mut progress.attempts).await
 }
 
 fn share(Services { shared, .. }: &Services) -> Result<Share, Fault> {
@@ -202,61 +207,75 @@ fn share(Services { shared, .. }: &Services) -> Result<Share, Fault> {
 /// Evaluates assets for one turn, and returns their number. Stores each batch while the next one is
 /// evaluated.
 async fn evaluate_all(
-    services: &Services,
-    current: &AccountInputs,
-    outdated: &[OutdatedAsset],
+    Services { evaluator, .. }: &Services,
+    current: AccountInputs,
+    outdated: Vec<OutdatedAsset>,
     attempts: &mut Attempts,
 ) -> Result<u64, Fault> {
-    let evaluator = &services.evaluator;
-    let mut count = 0;
-    let mut previous = EvaluatedBatch::default();
+    let thread_count = evaluator.processors.min(outdated.len());
+    let turn = Arc::new(Turn { evaluator: Arc::clone(evaluator), current, count: 0.into() });
 
-    for batch in outdated.chunks(REFRESHED_AT_A_TIME) {
+    let own = Arc::clone(&turn);
+    let futures = outdated.into_iter().map_while(move |asset| Arc::clone(&own).start(asset));
+    let results = pinned::run(futures, thread_count, REFRESHED_AT_A_TIME);
+    let mut batches = pin!(results.chunks(REFRESHED_AT_A_TIME));
+
+    let current = &turn.current;
+    while let Some(results) = batches.next().await {
+        let batch = collect_batch(current, results, attempts);
+        evaluator.commit(batch.verdicts).await?;
+        attempts.extend(batch.attempts);
+
         // Verdicts under a policy that was just replaced would be outdated at once.
         let active = evaluator.policy(&current.account, None).await?;
-        let is_replaced =
-            active.id != current.policy.id || active.document != current.policy.document;
-        if is_replaced || count >= REEVALUATED_AT_A_TIME {
+        if active.id != current.policy.id || active.document != current.policy.document {
             break;
         }
-
-        let next = evaluate_batch(services, current, batch, attempts);
-        let (next, stored) = futures::join!(next, evaluator.commit(previous.verdicts));
-        stored?;
-        attempts.extend(previous.attempts);
-        count += next.count;
-        previous = next;
     }
+    Ok(turn.count.load(Ordering::Relaxed) as u64)
+}
 
-    evaluator.commit(previous.verdicts).await?;
-    attempts.extend(previous.attempts);
-    Ok(count as u64)
+struct Turn {
+    evaluator: Arc<Evaluator>,
+    current: AccountInputs,
+    /// Number of assets that were not skipped.
+    count: AtomicUsize,
+}
+
+type AssetResult = (OutdatedAsset, Result<Evaluated, Fault>);
+
+impl Turn {
+    /// Returns `None` if the turn is over.
+    fn start(self: Arc<Self>, asset: OutdatedAsset) -> Option<BoxFuture<'static, AssetResult>> {
+        if self.count.load(Ordering::Relaxed) >= REEVALUATED_AT_A_TIME {
+            return None;
+        }
+
+        Some(Box::pin(async move {
+            let result = evaluate(&self.evaluator, &self.current, &asset).await;
+            if !matches!(result, Ok(Evaluated::Skipped)) {
+                self.count.fetch_add(1, Ordering::Relaxed);
+            }
+            (asset, result)
+        }))
+    }
 }
 
 /// Results that are not stored yet.
-#[derive(Default)]
 struct EvaluatedBatch {
-    /// Number of assets that were not skipped.
-    count: usize,
     verdicts: Vec<NewVerdict>,
     attempts: Vec<(VerdictKey, Attempt)>,
 }
 
 /// An asset that fails does not stop the others.
-async fn evaluate_batch(
-    services: &Services,
+fn collect_batch(
     current: &AccountInputs,
-    batch: &[OutdatedAsset],
+    results: Vec<AssetResult>,
     attempts: &Attempts,
 ) -> EvaluatedBatch {
-    let all: Vec<_> = batch.iter().map(|outdated| evaluate(services, current, outdated)).collect();
-    let results: Vec<_> =
-        stream::iter(all).buffered(services.evaluator.processors + 1).collect().await;
-
-    let mut count = 0;
     let mut verdicts = Vec::new();
     let mut new_attempts = Vec::new();
-    for (OutdatedAsset { asset, names, .. }, result) in batch.iter().zip(results) {
+    for (OutdatedAsset { asset, names, .. }, result) in results {
         let statuses = match result {
             Ok(Evaluated::Skipped) => continue,
             Ok(Evaluated::Source(status)) => vec![status],
@@ -270,10 +289,9 @@ async fn evaluate_batch(
                 Vec::new()
             }
         };
-        count += 1;
 
         // The next scan forgets the attempt if the status is then current.
-        for (name, wanted) in names {
+        for (name, wanted) in &names {
             let key = (asset.digest, name.clone());
             let status = statuses.iter().find(|it| it.name == *name && it.inputs == *wanted);
             let attempt = match status.filter(|_| current.level < verdict::LEVEL) {
@@ -284,14 +302,15 @@ async fn evaluate_batch(
         }
     }
 
-    EvaluatedBatch { count, verdicts, attempts: new_attempts }
+    EvaluatedBatch { verdicts, attempts: new_attempts }
 }
 
 async fn evaluate(
-    Services { shared, evaluator, .. }: &Services,
+    evaluator: &Evaluator,
     AccountInputs { account, policy, now, .. }: &AccountInputs,
     OutdatedAsset { asset, names, .. }: &OutdatedAsset,
 ) -> Result<Evaluated, Fault> {
+    let shared = &evaluator.shared;
     let is_current = |(name, wanted): &(String, Inputs)| {
         let read = |view: &dyn View| status(view, account, &asset.digest, &policy.id, name);
         let stored = shared.handle.read(read).ok().flatten();
@@ -319,7 +338,9 @@ async fn evaluate(
     }
 
     let tags: Vec<String> = names.iter().map(|(name, _)| name.clone()).collect();
-    Ok(Evaluated::Image(evaluator.evaluate_tags(image, &tags, policy).await?))
+    let verdicts = evaluator.evaluate_tags(image, &tags, policy).await;
+    evaluator.evict(image);
+    Ok(Evaluated::Image(verdicts?))
 }
 
 /// Updates the alerts of tags that started or stopped to fail without a new verdict, for example

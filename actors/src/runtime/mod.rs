@@ -12,6 +12,7 @@ pub mod fault;
 pub mod keyed;
 pub mod lease_watch;
 pub mod periodic;
+pub(crate) mod pinned;
 pub mod pool;
 pub mod prefetch;
 pub(crate) mod recent;

@@ -39,6 +39,18 @@ impl<K: PartialEq, V: Send + Sync + 'static> RecentCache<K, V> {
         }
         gone
     }
+
+    /// Removes the entries with matching keys, and returns their values like [`Self::insert`].
+    #[must_use]
+    pub(crate) fn remove(&self, matches: impl Fn(&K) -> bool) -> Vec<Arc<V>> {
+        let mut gone = Vec::new();
+        self.rows.lock().retain(|(key, _, value)| {
+            let is_removed = matches(key);
+            gone.extend(is_removed.then(|| Arc::clone(value)));
+            !is_removed
+        });
+        gone
+    }
 }
 
 #[cfg(test)]

@@ -1,13 +1,14 @@
 //! Resources shared by all actors and services of a node.
 
+use crate::checks::active_exceptions::ExceptionCache;
 use crate::limits::{PERSIST_RETRY, PERSIST_TIMEOUT, Pace};
 use crate::metrics::Metrics;
 use crate::options::Options;
 use crate::runtime::cache::Cache;
-use crate::runtime::delta;
 use crate::runtime::running_references::RunningReferences;
 use crate::runtime::vault::Vault;
 use crate::runtime::zstd_contexts::{with_compressor, with_decompressor};
+use crate::runtime::{delta, pinned};
 use futures::future::BoxFuture;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::time::Timestamp;
@@ -30,6 +31,7 @@ pub struct Shared {
     pub metrics: Metrics,
     pub pace: Pace,
     pub running: RunningReferences,
+    pub exceptions: ExceptionCache,
 }
 
 /// Why a document could not be stored or read back.
@@ -216,13 +218,19 @@ pub(crate) fn decompress(digest: Digest, packed: &[u8]) -> Result<Vec<u8>, Docum
 
 /// Drops a value on a blocking thread, because dropping a large value is slow.
 pub(crate) fn free<T: Send + 'static>(value: T) {
-    drop(kedge_task::spawn_blocking(move || drop(value)));
+    if !pinned::is_current() {
+        drop(kedge_task::spawn_blocking(move || drop(value)));
+    }
 }
 
 /// Runs blocking work on a blocking thread.
 pub(crate) async fn blocking<R: Send + 'static>(
     work: impl FnOnce() -> Result<R, DocumentError> + Send + 'static,
 ) -> Result<R, DocumentError> {
+    if pinned::is_current() {
+        return work();
+    }
+
     match kedge_task::spawn_blocking(work).await {
         Ok(result) => result,
         Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),

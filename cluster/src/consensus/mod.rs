@@ -25,6 +25,7 @@ mod network;
 pub(crate) mod offline;
 mod receive;
 mod record;
+mod revisions;
 #[cfg(feature = "sim")]
 mod runtime;
 mod serve;

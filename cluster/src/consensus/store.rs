@@ -20,6 +20,7 @@ use parking_lot::{Mutex, MutexGuard, RwLock};
 use super::cut::Cut;
 use super::digest::{Change, digest_key, keep_digest, next_digest};
 use super::record::{AppliedRecord, SnapshotHeader};
+use super::revisions::Revisions;
 use super::snapshot::{SnapshotDirectory, SnapshotError, SnapshotFile, SnapshotReader};
 use super::{EntryOf, LogIdOf, PayloadOf, Reply, StoredMembershipOf, encoding};
 use crate::limits::{INSTALL_BATCH_BYTES, INSTALL_BATCH_KEYS};
@@ -50,6 +51,7 @@ pub(crate) struct StateStore {
     position: Mutex<Position>,
     // Counts changes to users and accounts.
     caller_changes: AtomicU64,
+    revisions: Revisions,
     // Set while a snapshot is loaded, which may take a minute.
     is_loading: AtomicBool,
     // Shared by readers. Held exclusively while a snapshot is loaded and the store is incomplete.
@@ -107,6 +109,7 @@ impl StateStore {
             writer,
             position,
             caller_changes: AtomicU64::new(0),
+            revisions: Revisions::default(),
             is_loading: AtomicBool::new(false),
             gate,
             snapshotting,
@@ -130,6 +133,10 @@ impl StateStore {
     /// changes before the write is acknowledged or its events are published.
     pub(crate) fn caller_changes(&self) -> u64 {
         self.caller_changes.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn revision(&self, keyspace: Keyspace) -> Option<u64> {
+        self.revisions.get(keyspace as u8)
     }
 
     /// Returns true while a snapshot is being loaded. Reads block until it finishes.
@@ -259,7 +266,9 @@ impl StateStore {
             cut.remember(&*self.kv, &batch).map_err(store_error)?;
         }
         let changes_callers = batch.iter().any(|(key, _)| is_of_callers(key));
+        let write = self.revisions.write(batch.iter().filter_map(|(key, _)| key.first().copied()));
         self.kv.apply(batch).map_err(store_error)?;
+        drop(write);
         if changes_callers {
             self.caller_changes.fetch_add(1, Ordering::AcqRel);
         }
@@ -340,6 +349,7 @@ impl StateStore {
         let _loading = Loading::begin(&self.is_loading);
         let _gate = self.gate.write();
         let mut writer = self.writer();
+        let _write = self.revisions.write(0..=u8::MAX);
         writer.applied = None;
         // Delete the position first, so that a partly cleared store never looks valid.
         let mut batch = Batch::new();

@@ -99,6 +99,11 @@ pub trait StatementSource: Debug + Send + Sync {
         vulnerability: &str,
         is_known: &dyn Fn(&str) -> bool,
     ) -> Result<Vec<Statement>, StatementError>;
+
+    /// Returns false only if [`Self::about`] would succeed and return nothing. It is much faster.
+    fn may_be_about(&self, _vulnerability: &str) -> bool {
+        true
+    }
 }
 
 impl StatementSource for Vec<Statement> {
@@ -110,6 +115,11 @@ impl StatementSource for Vec<Statement> {
         let named = |id: &String| id.eq_ignore_ascii_case(vulnerability);
         let about = |statement: &&Statement| statement.vulnerabilities.iter().any(named);
         Ok(self.iter().filter(about).cloned().collect())
+    }
+
+    fn may_be_about(&self, vulnerability: &str) -> bool {
+        let mut ids = self.iter().flat_map(|statement| &statement.vulnerabilities);
+        ids.any(|id| id.eq_ignore_ascii_case(vulnerability))
     }
 }
 

@@ -360,12 +360,6 @@ impl Index {
         &self.summary
     }
 
-    /// Returns false if no statement is about the vulnerability. Reads no block.
-    #[must_use]
-    pub fn may_be_about(&self, vulnerability: &str) -> bool {
-        self.table_rows(key(vulnerability)).next().is_some()
-    }
-
     fn table_rows(&self, key: u64) -> impl Iterator<Item = &[u8; ROW_BYTES]> {
         let (rows, _) = self.bytes[self.table.clone()].as_chunks::<ROW_BYTES>();
         let first = rows.partition_point(|row| number(row, 0) < Some(key));
@@ -410,6 +404,10 @@ impl NameFilter<'_> {
 }
 
 impl StatementSource for Index {
+    fn may_be_about(&self, vulnerability: &str) -> bool {
+        self.table_rows(key(vulnerability)).next().is_some()
+    }
+
     fn about(
         &self,
         vulnerability: &str,

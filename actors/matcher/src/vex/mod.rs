@@ -151,7 +151,8 @@ impl<'a> Statements<'a> {
         package: &'a Package,
     ) -> Option<Remark> {
         // Parsing the package's names is slow, and most vulnerabilities have no statement.
-        if same.iter().chain(cves).all(|id| self.statements_by_id(id).is_empty()) {
+        let mut ids = same.iter().chain(cves.iter().filter(|cve| !same.contains(cve)));
+        if !ids.any(|id| self.may_be_about(id) && !self.statements_by_id(id).is_empty()) {
             return None;
         }
 
@@ -172,10 +173,15 @@ impl<'a> Statements<'a> {
         each?.into_iter().max_by_key(|remark| caution(remark.status))
     }
 
+    fn may_be_about(&self, id: &str) -> bool {
+        !self.attached.is_empty() || self.sources.iter().any(|source| source.may_be_about(id))
+    }
+
     /// Records why no attached statement applies to a reported finding.
     pub(crate) fn record_mismatch(&mut self, finding: &Finding, ids: &[String], package: &Package) {
         let key = &finding.vulnerability;
-        if finding.vex.is_none()
+        if !self.attached.is_empty()
+            && finding.vex.is_none()
             && self.mismatches.len() < VEX_MISMATCHES_MAX
             && !self.mismatches.contains_key(key)
         {

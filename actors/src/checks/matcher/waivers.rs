@@ -4,7 +4,7 @@ use super::Matcher;
 use crate::checks::decisions::{ActiveDecisions, CoverageIndex};
 use crate::checks::named_waivers::NamedWaivers;
 use crate::checks::vex::{AddError, Statements, Summary};
-use crate::checks::{exceptions, names};
+use crate::checks::{active_exceptions, names};
 use crate::images::results::attached::AttachedDocuments;
 use crate::limits::WAIVER_REPOSITORIES_MAX;
 use crate::runtime::fault::Fault;
@@ -72,7 +72,7 @@ impl Matcher {
 
     pub(crate) async fn named_waivers(&self, account: &AccountName) -> Result<NamedWaivers, Fault> {
         Ok(NamedWaivers::new(
-            exceptions::of_account(&self.shared, account)?,
+            &active_exceptions::of_account(&self.shared, account)?,
             &*self.decisions(account).await?,
             self.vex(account).await?.names_repositories(),
         ))

@@ -99,7 +99,7 @@ impl<'a> Adjuster<'a> {
 
         let adjust = |positions: &Vec<usize>| {
             let own = positions.iter().map(|position| &self.inputs.exceptions[*position]);
-            let statements = own.map(|it| exceptions::statement(it, ANY_ASSET)).collect();
+            let statements: Vec<_> = own.map(|it| exceptions::statement(it, ANY_ASSET)).collect();
             let base = &self.inputs.vex.options;
             let options = exceptions::with_own_statements(base, statements, ANY_ASSET.to_owned());
 

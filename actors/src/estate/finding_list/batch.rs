@@ -10,7 +10,7 @@ use super::record::{Adjustment, Match, Stated, stated};
 use super::table::unite;
 use crate::estate::row::{Rows, Surroundings};
 use kedge_artifact::finding::Matches;
-use kedge_artifact::package::PackageId;
+use kedge_artifact::package::{Package, PackageId};
 use kedge_artifact::sbom::Sbom;
 use kedge_assess::{NameBits, PartlyClosed, Suppression};
 use kedge_estate::Numbers;
@@ -59,8 +59,13 @@ impl RowMatches {
         unite(&mut value_of(all, matched).1, assets);
     }
 
-    /// Groups the matches of an SBOM without statements by row.
-    pub(super) fn of_sbom(sbom: &Sbom, matches: &Matches, assets: &Numbers) -> Self {
+    /// Groups the matches of an SBOM without statements by row, for the packages that pass `accept`.
+    pub(super) fn of_sbom(
+        sbom: &Sbom,
+        matches: &Matches,
+        assets: &Numbers,
+        accept: fn(&Package) -> bool,
+    ) -> Self {
         let mut by_package: HashMap<&PackageId, Vec<Stated<'_>>> = HashMap::new();
         for stated in stated(&matches.findings, &matches.suppressed) {
             by_package.entry(&stated.0.package).or_default().push(stated);
@@ -68,7 +73,7 @@ impl RowMatches {
 
         let rows = Rows::new(sbom);
         let mut all = Self::default();
-        for package in &sbom.packages {
+        for package in sbom.packages.iter().filter(|it| accept(it)) {
             let Some(own) = by_package.get(&package.id) else { continue };
             let row = RowKey::from(rows.of(package).encode());
             own.iter().for_each(|stated| all.add(&row, RowMatch::of(*stated), assets));
@@ -121,7 +126,7 @@ impl MatchBatch {
         let surroundings = Arc::new(Surroundings::of(sbom));
         Self {
             shared: HashMap::from([(number, SharedAsset { asset, surroundings })]),
-            rows: RowMatches::of_sbom(sbom, matches, &own),
+            rows: RowMatches::of_sbom(sbom, matches, &own, |_| true),
             gaps: gaps(matches).map(|gap| (gap, own.clone())).collect(),
             ..Self::default()
         }

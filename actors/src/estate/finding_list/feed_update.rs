@@ -16,11 +16,14 @@ use crate::checks::inputs::coverage_key;
 use crate::estate::off_thread;
 use crate::limits::INDEXED_AT_A_TIME;
 use crate::runtime::fault::Fault;
+use crate::runtime::pinned;
 use crate::runtime::task::AbortOnDrop;
-use futures::StreamExt;
+use futures::{FutureExt, StreamExt};
+use kedge_artifact::package::{Package, PackageKind};
 use kedge_estate::Numbers;
 use kedge_feeds::dataset::Dataset;
 use std::collections::{BTreeMap, BTreeSet};
+use std::pin::pin;
 use std::sync::{Arc, Weak};
 use tokio::sync::{Mutex, OwnedMutexGuard, watch};
 use tokio::time::Instant;
@@ -177,7 +180,11 @@ impl Preparation {
     }
 
     /// Reads one SBOM for each distinct set of Go programs. Returns the assets for which that failed.
-    async fn add_go_matches(&self, found: &mut IndexMatches, assets: &Numbers) -> Numbers {
+    async fn add_go_matches(
+        self: &Arc<Self>,
+        found: &mut IndexMatches,
+        assets: &Numbers,
+    ) -> Numbers {
         let mut groups: BTreeMap<Option<u64>, (Arc<Asset>, Numbers)> = BTreeMap::new();
         for number in assets {
             let shared = &self.shared[&number];
@@ -185,12 +192,14 @@ impl Preparation {
             groups.entry(shared.surroundings.go_programs).or_insert_with(new).1.insert(number);
         }
 
-        let match_group = |(asset, numbers): (Arc<Asset>, Numbers)| async move {
-            self.match_sbom(&asset, numbers.clone()).await.ok().flatten().ok_or(numbers)
+        let this = Arc::clone(self);
+        let match_group = move |(asset, numbers): (Arc<Asset>, Numbers)| {
+            let this = Arc::clone(&this);
+            async move { this.match_go(&asset, numbers.clone()).await.ok().flatten().ok_or(numbers) }
+                .boxed()
         };
-        let groups: Vec<_> = groups.into_values().collect();
-        let mut results =
-            futures::stream::iter(groups).map(match_group).buffer_unordered(INDEXED_AT_A_TIME);
+        let groups = groups.into_values().map(match_group);
+        let mut results = pin!(pinned::run(groups, INDEXED_AT_A_TIME, INDEXED_AT_A_TIME));
 
         let mut unreadable = Numbers::new();
         while let Some(result) = results.next().await {
@@ -205,18 +214,17 @@ impl Preparation {
         unreadable
     }
 
-    /// Returns the matches of `asset` for all of `numbers`, or `None` if they are incomplete.
-    async fn match_sbom(
-        &self,
-        asset: &Asset,
-        numbers: Numbers,
-    ) -> Result<Option<RowMatches>, Fault> {
+    /// Returns the matches in the Go modules of `asset` for all of `numbers`, or `None` if they are
+    /// incomplete.
+    async fn match_go(&self, asset: &Asset, numbers: Numbers) -> Result<Option<RowMatches>, Fault> {
         let Some((content, sbom)) = self.loader.plain_sbom(asset).await? else { return Ok(None) };
         let matches = self.loader.plain_matches(content, &sbom, &self.after).await?;
         if matches.problems.iter().any(super::coverage::is_truncation) {
             return Ok(None);
         }
-        off_thread(move || Ok(Some(RowMatches::of_sbom(&sbom, &matches, &numbers)))).await
+
+        let is_go = |package: &Package| package.kind == PackageKind::Go;
+        off_thread(move || Ok(Some(RowMatches::of_sbom(&sbom, &matches, &numbers, is_go)))).await
     }
 
     /// Returns the assets whose new findings do not follow from the rows. Blocks.

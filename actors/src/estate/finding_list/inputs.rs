@@ -3,8 +3,9 @@
 
 use super::asset::Asset;
 use super::record::{Match, State};
+use crate::checks::active_exceptions::{self, ActiveExceptions};
+use crate::checks::corrections;
 use crate::checks::vex::Statements;
-use crate::checks::{corrections, exceptions};
 use crate::estate::row::names_of;
 use crate::runtime::fault::Fault;
 use crate::runtime::shared::Shared;
@@ -29,9 +30,7 @@ pub(super) struct MatchInputs {
     pub(super) corrections: Vec<Correction>,
     /// The package that each correction is limited to, if any.
     corrected_names: Vec<Option<String>>,
-    pub(super) exceptions: Vec<Exception>,
-    /// Positions in `exceptions`, by uppercase vulnerability ID.
-    exception_positions: HashMap<String, Vec<usize>>,
+    pub(super) exceptions: Arc<ActiveExceptions>,
     /// By image.
     annotations: HashMap<Digest, Vec<Annotation>>,
     /// Caches [`Self::vex_names`] for as long as the documents are unchanged.
@@ -71,20 +70,15 @@ impl MatchInputs {
             annotations.entry(annotation.digest).or_default().push(annotation);
         }
 
-        let exceptions = exceptions::of_account(shared, account)?;
+        let exceptions = active_exceptions::of_account(shared, account)?;
         let corrections = corrections::of_account(shared, account)?;
         let has_same_vex = vex.mark == self.vex.mark;
         if has_same_vex
-            && exceptions == self.exceptions
+            && (Arc::ptr_eq(&exceptions, &self.exceptions) || **exceptions == **self.exceptions)
             && corrections == self.corrections
             && annotations == self.annotations
         {
             return Ok(Arc::clone(self));
-        }
-
-        let mut exception_positions: HashMap<String, Vec<usize>> = HashMap::new();
-        for (position, exception) in exceptions.iter().enumerate() {
-            exception_positions.entry(id_of(exception)).or_default().push(position);
         }
 
         let corrected_name = |it: &Correction| corrections::rule(&it.rule).name().map(Into::into);
@@ -93,7 +87,6 @@ impl MatchInputs {
             corrected_names: corrections.iter().map(corrected_name).collect(),
             corrections,
             exceptions,
-            exception_positions,
             annotations,
             vex_names: if has_same_vex { Arc::clone(&self.vex_names) } else { Arc::default() },
         }))
@@ -125,9 +118,8 @@ impl MatchInputs {
             return Vec::new();
         }
 
-        let of_id = |id: &String| self.exception_positions.get(&id.to_ascii_uppercase());
-        let mut positions: Vec<usize> =
-            matched.ids().filter_map(of_id).flatten().copied().collect();
+        let positions = matched.ids().flat_map(|id| self.exceptions.positions_for(id));
+        let mut positions: Vec<usize> = positions.copied().collect();
         positions.sort_unstable();
         positions.dedup();
         positions

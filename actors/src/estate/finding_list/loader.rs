@@ -14,7 +14,8 @@ use crate::images::results::attached::AttachedDocuments;
 use crate::images::results::{Results, result};
 use crate::limits::INDEXED_AT_A_TIME;
 use crate::runtime::fault::Fault;
-use futures::StreamExt;
+use crate::runtime::pinned;
+use futures::{FutureExt, StreamExt};
 use kedge_artifact::digest::Digest;
 use kedge_artifact::finding::Matches;
 use kedge_artifact::sbom::Sbom;
@@ -23,6 +24,7 @@ use kedge_feeds::dataset::Dataset;
 use kedge_model::asset::StoredAsset;
 use kedge_model::tokens::AccountName;
 use kedge_sbom::attached;
+use std::pin::pin;
 use std::sync::Arc;
 use tokio::time::Instant;
 
@@ -48,15 +50,22 @@ impl Loader {
         data: &Arc<Dataset>,
         deadline: Option<Instant>,
     ) -> MatchBatch {
-        let match_asset = |(number, asset)| async move {
-            let matched = self.match_asset(number, asset, inputs, data).await;
-            matched.unwrap_or_else(|fault| MatchBatch {
-                failed: [(number, fault.message)].into(),
-                ..MatchBatch::default()
-            })
+        let thread_count = INDEXED_AT_A_TIME.min(assets.len());
+        let context = Arc::new((self.clone(), Arc::clone(inputs), Arc::clone(data)));
+        let match_asset = move |(number, asset)| {
+            let context = Arc::clone(&context);
+            let future = async move {
+                let (loader, inputs, data) = &*context;
+                let matched = loader.match_asset(number, asset, inputs, data).await;
+                matched.unwrap_or_else(|fault| MatchBatch {
+                    failed: [(number, fault.message)].into(),
+                    ..MatchBatch::default()
+                })
+            };
+            future.boxed()
         };
-        let mut results =
-            futures::stream::iter(assets).map(match_asset).buffer_unordered(INDEXED_AT_A_TIME);
+        let futures = assets.into_iter().map(match_asset);
+        let mut results = pin!(pinned::run(futures, thread_count, INDEXED_AT_A_TIME));
 
         let mut batch = MatchBatch::default();
         while let Some(result) = results.next().await {

@@ -48,6 +48,8 @@ pub struct FindingRow {
     pub path: String,
     /// Distinguishes the findings of one asset that have the same record.
     pub(super) copy: usize,
+    /// See [`super::table::Entry::package`].
+    pub(super) package_number: usize,
 }
 
 pub(super) struct RowBuilder<'a> {
@@ -116,6 +118,7 @@ impl<'a> RowBuilder<'a> {
             title: String::new(),
             path: String::new(),
             copy,
+            package_number: entry.package,
         }
     }
 

@@ -45,15 +45,20 @@ impl Estate {
             return self.match_indexed(account).await;
         }
 
-        let all = AssetFilter { needs_details: true, ..AssetFilter::default() };
-        let (mut cache, _) = self.completed(account, &all).await?;
-        let loader = self.loader(account);
-        off_thread(move || {
-            cache.table.compact();
-            stored::save_if_due(cache, &loader);
-            Ok(())
-        })
-        .await
+        // Reading all labels takes long, and a restart meanwhile should find a stored table.
+        for needs_details in [false, true] {
+            let all = AssetFilter { needs_details, ..AssetFilter::default() };
+            let (mut cache, _) = self.completed(account, &all).await?;
+
+            let loader = self.loader(account);
+            let save = move || {
+                cache.table.compact();
+                stored::save_if_due(cache, &loader);
+                Ok(())
+            };
+            off_thread(save).await?;
+        }
+        Ok(())
     }
 
     /// Adds the findings of the images that are indexed so far. Queries can run meanwhile.

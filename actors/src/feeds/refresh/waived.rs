@@ -1,6 +1,7 @@
 //! Determines whether a statement or decision may be about a changed finding.
 
 use super::changes::FindingChange;
+use crate::checks::active_exceptions;
 use crate::checks::matcher::Matcher;
 use crate::checks::{annotations, exceptions};
 use crate::runtime::fault::Fault;
@@ -58,7 +59,7 @@ async fn is_waived(
     let vex = matcher.vex(account).await?;
     let mut ids = finding.aliases.iter().chain(&finding.cves).chain([&finding.vulnerability]);
 
-    Ok(exceptions::may_cover(&exceptions::of_account(shared, account)?, finding)
+    Ok(exceptions::may_cover(&active_exceptions::of_account(shared, account)?, finding)
         || matcher.decisions(account).await?.may_name(finding)
         || ids.any(|id| vex.has_statement_about(id)))
 }
