@@ -138,5 +138,6 @@ pub(crate) fn format_explanation(finding: &Finding) -> String {
     let others: Vec<&str> = others.filter(|other| *other != id).map(String::as_str).collect();
     let aliases =
         if others.is_empty() { String::new() } else { format!(" ({})", others.join(", ")) };
-    format!("{}{}: {}\n{text}\n", plain(id), plain(&aliases), plain(&finding.summary))
+    let separator = if finding.summary.is_empty() { "" } else { ": " };
+    format!("{}{}{separator}{}\n{text}\n", plain(id), plain(&aliases), plain(&finding.summary))
 }

@@ -90,7 +90,7 @@ async fn write(
     let response = client.download(Request::new(CreateBackup {}).with_json(request)?).await?;
     receive(response, &mut *draft, path, &stage, "backup").await?;
     drop(stage);
-    verify::contents_of(session, draft.path(), text).await
+    verify::contents_of_draft(session, draft.path(), path, text).await
 }
 
 /// Decrypts and reads a whole backup file on a blocking thread.

@@ -47,8 +47,18 @@ pub(super) async fn contents_of(
     path: &Path,
     text: &str,
 ) -> Result<Contents, Failure> {
+    contents_of_draft(session, path, path, text).await
+}
+
+/// Verifies a temporary file, and reports it under its final `path`.
+pub(super) async fn contents_of_draft(
+    session: &Session,
+    draft: &Path,
+    path: &Path,
+    text: &str,
+) -> Result<Contents, Failure> {
     let stage = session.ui.stage(&format!("Verifying {}", path.display()));
-    let contents = read_through(path.to_owned(), text.to_owned()).await?;
+    let contents = read_through(draft.to_owned(), text.to_owned()).await?;
     let age = text::ago(Timestamp(contents.header.created_ms), text::now());
     stage.done("Verified", &format!("{}, created {age}", path.display()));
     Ok(contents)
