@@ -42,6 +42,8 @@ ROUNDS_A_DAY = DAY_S // ROUND_S + 1
 NEW_ADVISORIES, CHANGED_ADVISORIES = 1, 2
 TASK_TIMEOUT_S = 120
 METHOD = """\
+The heap includes freed memory that the allocator keeps; see [Memory](scale.md#memory).
+
 The node runs without a restart, and its clocks jump ahead between the days. Every periodic task, including
 garbage collection, runs at least once a day. The last two days of each month pass in steps of 11 minutes, so
 that the [guarded time](../../docs/concepts/clock.md) catches up. Deletion by age therefore happens only then,
