@@ -128,7 +128,7 @@ def triage(visitor: Visitor) -> None:
 
 
 def accept(visitor: Visitor, image: str) -> None:
-    """From a vulnerability's page to an exception, after which the finding does not count."""
+    """From a vulnerability's page to a decision, after which the finding does not count."""
     visitor.search(VULNERABILITY)
     visitor.press("Why?")
     visitor.sees("Affected versions", "Source")
@@ -136,19 +136,20 @@ def accept(visitor: Visitor, image: str) -> None:
     visitor.open(f"{image}/vulnerabilities?q={VULNERABILITY}")
     visitor.inspect("image-vulnerabilities")
     visitor.press("Accept")
-    visitor.sees("Covers 1 image", "All images")
+    visitor.sees("You selected 1 finding in 1 asset", "Severities")
     visitor.inspect("accept")
-    visitor.fill("Why?", f"only reachable from within {MARKUP}")
-    visitor.fill("Owner", FORMULA)
-    visitor.press("Accept the risk")
-    visitor.sees("The risk is accepted.", "No finding fits this filter" if "?q=" in visitor.browser.current_url else "do not count")
+    visitor.fill("Reason", f"{FORMULA} only reachable from within {MARKUP}")
+    for confirmation in visitor.browser.find_elements("name", "exploited"):
+        confirmation.click()
+    visitor.press("Accept 1 finding")
+    visitor.sees("is in effect.", "1 is hidden")
     visitor.press("Findings")
     visitor.press("More")
-    visitor.press("Exceptions")
+    visitor.press("Waivers")
     visitor.sees(VULNERABILITY, "only reachable from within", MARKUP)
-    visitor.inspect("exceptions")
+    visitor.inspect("waivers")
     visitor.press("Export")
-    table = visitor.file("exceptions.csv")
+    table = visitor.file("waivers.csv")
     assert "\"'=HYPERLINK(" in table and MARKUP in table, table
 
 

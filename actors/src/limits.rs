@@ -97,9 +97,11 @@ pub const INDEX_WRITE_INTERVAL: Duration = Duration::from_secs(60);
 /// How often the day's counts are recorded. After a crash before midnight, they are at most an hour
 /// old.
 pub const DAY_INTERVAL: Duration = Duration::from_secs(3_600);
-/// Interval between checks for expired exceptions. This is also the maximum delay before their
-/// images are re-evaluated.
-pub const EXCEPTIONS_INTERVAL: Duration = Duration::from_secs(60);
+/// How often expired waivers are recorded. Each run reads all decisions and exceptions.
+pub const WAIVERS_INTERVAL: Duration = Duration::from_secs(5);
+/// How often superseded builds are updated, and the pause after a run as a multiple of its duration.
+pub const BUILDS_INTERVAL: Duration = Duration::from_secs(1);
+pub const BUILDS_PAUSE_FACTOR: u32 = 9;
 /// Repositories of one image whose waivers are compared for a list of findings. If an image has
 /// more, its lists apply no waiver that is limited to repositories. Its verdicts still do.
 pub const WAIVER_REPOSITORIES_MAX: usize = 32;

@@ -1,5 +1,6 @@
 //! The demo mode: a temporary node with the sample data in `node/demo`. It needs no network.
 
+mod history;
 mod samples;
 
 use crate::boot::{ADMIN, Node};
@@ -11,9 +12,11 @@ use base64::prelude::BASE64_STANDARD;
 use http_body_util::BodyExt as _;
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE};
 use hyper::{Method, Request, StatusCode};
+use kedge_model::day::Day;
+use kedge_model::tokens::AccountName;
 use kedge_rest::{Interface, Response};
 use samples::Estate;
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::path::Path;
 use std::time::Duration;
 
@@ -24,6 +27,7 @@ pub const NOTICE: &str = "demo mode: the images and workloads are samples, the n
 /// A workload counts as running for 30 minutes after a report.
 const REPORT_INTERVAL: Duration = Duration::from_mins(10);
 const SYNC_RETRY: Duration = Duration::from_millis(100);
+const COUNT_TIMEOUT: Duration = Duration::from_mins(2);
 const JSON: &str = "application/json";
 const BOUNDARY: &str = "kedge-sample";
 
@@ -65,6 +69,9 @@ impl Loader {
         };
         loader.sync_feeds().await?;
         loader.send_json(Method::PUT, "/kedge/v1/team-rules", &loader.estate.team_rules()).await?;
+        let builds = json!({"supersede": true});
+        loader.send_json(Method::PUT, "/kedge/v1/build-settings", &builds).await?;
+
         let content_type = format!("multipart/form-data; boundary={BOUNDARY}");
         for parts in loader.estate.imports() {
             let part = |(name, json): (&str, Value)| {
@@ -75,7 +82,31 @@ impl Loader {
             loader.send(Method::POST, "/kedge/v1/imports/images", &content_type, body).await?;
         }
         loader.report_workloads().await?;
+
+        history::record(node, &loader.count_today(node).await?).await?;
         Ok(loader)
+    }
+
+    /// Waits until the earlier builds are superseded and the node has recorded today's counts.
+    async fn count_today(&self, node: &Node) -> Result<Day> {
+        let account = AccountName(ADMIN.to_owned());
+        let mut retry = tokio::time::interval(SYNC_RETRY);
+        let counted = async {
+            loop {
+                node.system().tasks().run_now("supersede_builds");
+                node.system().tasks().run_now("record_days");
+                retry.tick().await;
+
+                let days = node.handle().read(|view| kedge_state::day::list(view, &account))?;
+                let is_complete = |day: &Day| day.images == self.estate.current_count();
+                if let Some(day) = days.into_iter().find(is_complete) {
+                    return Ok(day);
+                }
+            }
+        };
+        tokio::time::timeout(COUNT_TIMEOUT, counted)
+            .await
+            .context("the samples were not counted")?
     }
 
     /// Reports the workloads periodically. Never returns.

@@ -307,6 +307,30 @@ keyspaces! {
     VerdictStatuses = 0xd7, Account;
     /// The blobs that an alert's details may be deltas of, by (account, number).
     AlertBases = 0xda, Account;
+    /// Changes that await approval, by (account, waiver).
+    ApprovalRequests = 0xe0, Account;
+    /// The extent of approval, by (account).
+    ApprovalSettings = 0xe1, Account;
+    /// The analyzed images that users deleted last, by (account).
+    DeletedImages = 0xe2, Account;
+    /// The creators of API keys, by (hash).
+    ApiKeyCreators = 0xe3, AccountExplicit;
+    /// Accepted risks that need a review, by (account, waiver).
+    WaiverReviews = 0xe4, Account;
+    /// The settings for superseded builds, by (account).
+    BuildSettings = 0xe5, Account;
+    /// Superseded images, by (account, digest).
+    Supersessions = 0xe6, Account;
+    /// Images that are never superseded, by (account, digest).
+    Pins = 0xe7, Account;
+    /// Unsupported application versions, by (account, application, version).
+    EndsOfSupport = 0xe8, Account;
+    /// The issues of ticket decisions, by (account, decision).
+    Tickets = 0xe9, Account;
+    /// The findings at the end of the ledger's latest period, by (account).
+    LedgerBaselines = 0xea, Account;
+    /// The periods of the ledger, by (account, number).
+    LedgerPeriods = 0xeb, Account;
 }
 
 /// Builds a key component by component.

@@ -75,13 +75,13 @@ pub struct DeliveryOutcome {
     pub result: SendResult,
     /// One-line description without secrets.
     pub text: String,
-    /// API URL of the issue that the attempt created.
-    pub issue_url: Option<String>,
+    /// The issue that the attempt created.
+    pub issue: Option<kedge_model::ticket::Issue>,
 }
 
 impl DeliveryOutcome {
     const fn new(result: SendResult, text: String) -> Self {
-        Self { result, text, issue_url: None }
+        Self { result, text, issue: None }
     }
 
     const fn delivered(text: String) -> Self {

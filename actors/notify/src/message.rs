@@ -11,6 +11,7 @@ use kedge_model::notification::{
     CLOSES_DETAIL, Delivery, ISSUE_DETAIL, Resource as StoredResource, Topic as Row,
     Vulnerability as Found,
 };
+use kedge_model::ticket;
 use kedge_model::tokens::AccountName;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -133,6 +134,7 @@ fn resource_path(row: &Row, id: &str, name: &str) -> Option<String> {
         IMAGE_DIGEST => Some(format!("asset?name={}", encode(id))),
         IMAGE_TAG | ASSET | "source" => Some(format!("asset?name={}", encode(name))),
         "decision" => Some(format!("decisions/{}", encode(id))),
+        "waiver" => Some(format!("waivers?text={}", encode(id))),
         _ => None,
     }
 }
@@ -217,9 +219,30 @@ pub(crate) struct Closing<'a> {
     pub(crate) issue_url: &'a str,
     /// Plain text for a comment.
     pub(crate) note: String,
+    /// Only a ticket is reopened.
+    pub(crate) is_reopening: bool,
+}
+
+impl Closing<'_> {
+    pub(crate) const fn verb(&self) -> &'static str {
+        if self.is_reopening { "reopen" } else { "close" }
+    }
 }
 
 impl Message {
+    /// Like [`Self::closing`], but also for the messages that close or reopen a ticket.
+    pub(crate) fn issue_update(&self) -> Option<Closing<'_>> {
+        let topic = self.topics.first()?;
+        let is_reopening = topic.event == ticket::REOPENED_EVENT;
+        if !is_reopening && topic.event != ticket::CLOSED_EVENT {
+            return self.closing();
+        }
+
+        let issue_url = topic.details.get(ISSUE_DETAIL)?;
+        let note = topic.details.get(ticket::COMMENT_DETAIL)?.clone();
+        Some(Closing { key: &self.id, issue_url, note, is_reopening })
+    }
+
     pub(crate) fn closing(&self) -> Option<Closing<'_>> {
         let topic = self.topics.first().filter(|topic| topic.event == CLOSED_EVENT)?;
         let key = topic.details.get(CLOSES_DETAIL)?;
@@ -227,7 +250,7 @@ impl Message {
         let reason = topic.details.get("reason").map(|it| format!(": {it}")).unwrap_or_default();
         let note =
             format!("The kedge alert for {} was closed{reason}", topic.resources.first()?.id);
-        Some(Closing { key, issue_url, note })
+        Some(Closing { key, issue_url, note, is_reopening: false })
     }
 
     /// Builds the message for a delivery. `console` is the console URL, or empty if unknown.

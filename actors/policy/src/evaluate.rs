@@ -92,7 +92,10 @@ pub fn evaluate_source(
     let artifact = if narrowed.is_some() { ArtifactType::Sbom } else { ArtifactType::Source };
     let policy = narrowed.as_ref().unwrap_or(policy);
     let document = policy.document();
-    let chosen = policy.usable.as_ref().and_then(|_| policy.select_source(facts, &overrun));
+    let chosen = policy
+        .usable
+        .as_ref()
+        .and_then(|_| policy.select_source(facts.registry, facts.repository, &overrun));
     let mapping = chosen.and_then(|index| document.source_mappings.get(index));
     let rules = mapping.map(|it| MappedRules {
         rule_sets: &it.rule_set_ids,
@@ -191,7 +194,7 @@ fn evaluate_rules<'a>(
     RuleResults { action, findings, problems, policy_gaps, validity: clock.validity() }
 }
 
-fn allowlists<'a>(policy: &'a PolicyDocument, ids: &[String]) -> Vec<&'a Allowlist> {
+pub(crate) fn allowlists<'a>(policy: &'a PolicyDocument, ids: &[String]) -> Vec<&'a Allowlist> {
     let ids = ids.iter();
     ids.filter_map(|id| policy.allowlists.iter().find(|list| list.id == *id)).collect()
 }

@@ -32,6 +32,7 @@ pub mod pattern;
 pub mod policy;
 pub mod spec;
 pub mod validate;
+pub mod waivers;
 
 mod allowlist;
 mod clock;

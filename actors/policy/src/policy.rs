@@ -171,12 +171,18 @@ impl Policy {
         }
     }
 
-    /// Selects the source mapping for a repository. `facts.registry` holds the host.
-    pub(crate) fn select_source(&self, facts: &ImageFacts<'_>, overrun: &Overrun) -> Option<usize> {
+    /// Selects the source mapping for a repository.
+    pub(crate) fn select_source(
+        &self,
+        host: &str,
+        repository: &str,
+        overrun: &Overrun,
+    ) -> Option<usize> {
         let matches = |pattern: &str, text: &str| self.expressions.matches(pattern, text, overrun);
-        self.document.source_mappings.iter().position(|rule| {
-            matches(&rule.host, facts.registry) && matches(&rule.repository, facts.repository)
-        })
+        self.document
+            .source_mappings
+            .iter()
+            .position(|rule| matches(&rule.host, host) && matches(&rule.repository, repository))
     }
 
     /// Returns the additional data that the rules require.

@@ -138,17 +138,8 @@ pub(crate) fn policy_for(
     facts: &ImageFacts<'_>,
     overrun: &Overrun,
 ) -> Option<Policy> {
-    if !facts.registry.is_empty() || policy.usable.is_none() {
-        return None;
-    }
-    let matches = |pattern: &str, text: &str| policy.expressions.matches(pattern, text, overrun);
-    let others = other_sets(policy.document());
-    let (index, mapping) = mappings(policy.document()).find(|(_, mapping)| {
-        let [name, version] = mapping.patterns();
-        matches(name, facts.repository)
-            && matches(version, facts.tag)
-            && !mapping.is_misplaced(&others)
-    })?;
+    let (index, mapping) =
+        mapping_for(policy, facts.registry, facts.repository, facts.tag, overrun)?;
     let repository = mapping.patterns()[0].to_owned();
     let Mapping { id, name, description, rule_set_ids, allowlist_ids, .. } = mapping;
     let host = String::new();
@@ -163,4 +154,26 @@ pub(crate) fn policy_for(
         problem.details = problem.details.replace("source_mappings[0]", &place);
     }
     Some(narrowed)
+}
+
+/// Returns the SBOM mapping for an asset without a host, with its index.
+pub(crate) fn mapping_for(
+    policy: &Policy,
+    host: &str,
+    name: &str,
+    version: &str,
+    overrun: &Overrun,
+) -> Option<(usize, Mapping)> {
+    if !host.is_empty() || policy.usable.is_none() {
+        return None;
+    }
+
+    let matches = |pattern: &str, text: &str| policy.expressions.matches(pattern, text, overrun);
+    let others = other_sets(policy.document());
+    mappings(policy.document()).find(|(_, mapping)| {
+        let [name_pattern, version_pattern] = mapping.patterns();
+        matches(name_pattern, name)
+            && matches(version_pattern, version)
+            && !mapping.is_misplaced(&others)
+    })
 }

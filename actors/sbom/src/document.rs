@@ -1,9 +1,9 @@
 //! Document metadata, validation issues and conversion losses.
 
-use crate::Format;
+use crate::{Format, Release};
 use kedge_artifact::digest::Digest;
 use kedge_artifact::package::PackageId;
-use kedge_artifact::sbom::Sbom;
+use kedge_artifact::sbom::{Sbom, Target};
 use kedge_artifact::time::Timestamp;
 use kedge_sha256::Sha256;
 use serde::{Deserialize, Serialize};
@@ -20,6 +20,8 @@ pub struct DocumentInfo {
     /// The source of the serial number and namespace; see [`DocumentInfo::of_stored`]. If `None`,
     /// they derive from the SBOM as this version of kedge serializes it.
     pub digest: Option<Digest>,
+    /// Set if the target is a version of the application `name`.
+    pub release: Option<Release>,
 }
 
 impl DocumentInfo {
@@ -27,7 +29,7 @@ impl DocumentInfo {
     /// bytes, so they remain stable when later versions add fields.
     #[must_use]
     pub fn of_stored(stored: &[u8], name: String, created: Option<Timestamp>) -> Self {
-        let info = Self { name, created, digest: None };
+        let info = Self { name, created, ..Self::default() };
         let mut hash = Sha256::new();
         hash.update(stored);
         Self { digest: Some(info.digest_after(hash)), ..info }
@@ -37,6 +39,14 @@ impl DocumentInfo {
     pub(super) fn digest_after(&self, mut hash: Sha256) -> Digest {
         hash.update(format!("\0{}\0{}", self.name, self.created_text()));
         Digest::from_bytes(hash.finalize())
+    }
+
+    /// Returns the version of the target: that of a release, or the digest of an image.
+    pub(super) fn version(&self, target: &Target) -> Option<String> {
+        match &self.release {
+            Some(release) => Some(release.version.clone()),
+            None => target.manifest.or(target.config).map(|digest| digest.to_string()),
+        }
     }
 
     /// Returns true if the creation time is known.

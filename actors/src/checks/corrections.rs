@@ -30,12 +30,24 @@ pub(crate) fn corrected(
     statements: Arc<Statements>,
     account: &AccountName,
 ) -> Result<Arc<Statements>, Fault> {
-    let all = of_account(shared, account)?;
+    Ok(with_corrections(statements, &of_account(shared, account)?))
+}
+
+/// Returns statements that consist of one correction.
+pub(crate) fn only(correction: &correction::Correction) -> Arc<Statements> {
+    with_corrections(Arc::default(), std::slice::from_ref(correction))
+}
+
+fn with_corrections(
+    statements: Arc<Statements>,
+    all: &[correction::Correction],
+) -> Arc<Statements> {
     if all.is_empty() {
-        return Ok(statements);
+        return statements;
     }
+
     let mut named = statements.mark.clone();
-    for correction in &all {
+    for correction in all {
         let _ = write!(named, "\n{} {}", correction.id(), correction.last_updated);
     }
     let mark = Digest::of(named.as_bytes()).hex();
@@ -43,5 +55,5 @@ pub(crate) fn corrected(
     let options = statements.options.clone();
     let mut beside = statements.with(mark, options);
     beside.corrections = corrections;
-    Ok(Arc::new(beside))
+    Arc::new(beside)
 }

@@ -19,6 +19,9 @@ use std::collections::{HashMap, HashSet};
 use std::ops::Range;
 use std::sync::Arc;
 
+/// Prefix of the document name in a decision's remark. The decision's ID follows.
+pub(crate) const DOCUMENT: &str = "decision ";
+
 /// A [`Coverage`], indexed for lookups.
 #[derive(Debug)]
 pub struct CoverageIndex {
@@ -89,7 +92,7 @@ impl ActiveDecision {
                 ("accepted_risk", vex::Status::Accepted, String::new(), self.reason())
             }
         };
-        let (author, document, at) = (created_by.clone(), format!("decision {id}"), *created_at);
+        let (author, document, at) = (created_by.clone(), format!("{DOCUMENT}{id}"), *created_at);
         finding.vex = Some(Remark { status, justification, text, author, document, at: Some(at) });
         Suppressed { finding, rule: rule.to_owned(), reason: self.reason() }
     }

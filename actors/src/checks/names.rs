@@ -185,7 +185,8 @@ impl<'a> Names<'a> {
 }
 
 /// Returns a full tag without its tag.
-pub(crate) fn repository_part(name: &str) -> &str {
+#[must_use]
+pub fn repository_part(name: &str) -> &str {
     name.rsplit_once(':').map_or(name, |(repository, _)| repository)
 }
 

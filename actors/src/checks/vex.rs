@@ -16,6 +16,7 @@ use crate::runtime::sandboxed::Function;
 use crate::runtime::shared::{Shared, blocking, free};
 use kedge_artifact::attestation::Kind;
 use kedge_artifact::digest::Digest;
+use kedge_artifact::time::Timestamp;
 use kedge_artifact::vex::{StatementSource, image_products};
 use kedge_assess::{Adjustments, Name};
 use kedge_feeds::vex::{INDEX_VERSION, Index, Links};
@@ -75,6 +76,23 @@ impl Statements {
     /// Returns true if any of the account's documents may have a statement about the vulnerability.
     pub(crate) fn has_statement_about(&self, id: &str) -> bool {
         self.documents.values().any(|index| index.may_be_about(id))
+    }
+
+    /// Like [`Self::has_statement_about`], for one document.
+    pub(crate) fn may_have(&self, document: &Digest, id: &str) -> bool {
+        self.documents.get(document).is_some_and(|index| index.may_be_about(id))
+    }
+
+    /// Returns true if a document has a statement about the vulnerability with this origin and time.
+    pub(crate) fn has(
+        &self,
+        document: &Digest,
+        id: &str,
+        origin: &str,
+        at: Option<Timestamp>,
+    ) -> bool {
+        let statements = self.documents.get(document).and_then(|it| it.about(id, &|_| true).ok());
+        statements.into_iter().flatten().any(|it| it.document == origin && it.at == at)
     }
 
     /// Returns the documents that are in only one of the two.

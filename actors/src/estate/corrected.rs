@@ -15,7 +15,7 @@ const ALL: Window = Window { skip: 0, limit: u32::MAX as usize };
 impl Estate {
     /// Returns the images with a package that the correction may apply to, or all analyzed images
     /// if it names no package.
-    async fn corrected_by(
+    pub(super) async fn corrected_by(
         &self,
         account: &AccountName,
         correction: &Correction,

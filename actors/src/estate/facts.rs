@@ -11,7 +11,7 @@ use kedge_model::evaluation::Action;
 use kedge_model::image::{AnalysisState, Image};
 use kedge_policy::Outcome;
 use kedge_state::row::StateError;
-use kedge_state::signature;
+use kedge_state::{build, signature};
 use kedge_storage::kv::View;
 
 /// An image's attributes for filtering and sorting.
@@ -40,6 +40,7 @@ pub(super) struct Facts {
     pub(super) has_documents: bool,
     /// Whether a lookup of its attachments has ever succeeded.
     pub(super) is_looked_up: bool,
+    pub(super) is_superseded: bool,
 }
 
 /// Selects images. All conditions that are set must match.
@@ -103,6 +104,7 @@ impl Facts {
             content: image.result.as_ref().map(|result| attached.key(result.sbom_content)),
             has_documents,
             is_looked_up: coverage::has_succeeded(view, image)?,
+            is_superseded: build::supersession(view, &image.account, &image.digest)?.is_some(),
         })
     }
 

@@ -69,6 +69,7 @@ enum Set {
     All,
     /// Images that a tag points to.
     Current,
+    Superseded,
     Analysis(AnalysisState),
     Verdict(Option<Action>),
     /// Images of a distribution. Each image is in two sets, such as `debian` and `debian:12`.
@@ -88,6 +89,7 @@ impl Facts {
     fn sets(&self) -> Vec<Set> {
         let mut sets = vec![Set::All, Set::Analysis(self.analysis), Set::Verdict(self.verdict)];
         sets.extend(self.is_current().then_some(Set::Current));
+        sets.extend(self.is_superseded.then_some(Set::Superseded));
         if !self.distro.is_empty() {
             sets.push(Set::Distro(self.distro.clone()));
         }
@@ -172,12 +174,17 @@ impl Lists {
 
     /// Returns the currently tagged images in an analysis state.
     pub(super) fn in_state(&self, state: AnalysisState) -> Numbers {
-        self.set(&Set::Current) & self.set(&Set::Analysis(state))
+        self.counted() & self.set(&Set::Analysis(state))
     }
 
     /// Returns the currently tagged images with this verdict, or with none.
     pub(super) fn with_verdict(&self, verdict: Option<Action>) -> Numbers {
-        self.set(&Set::Current) & self.set(&Set::Verdict(verdict))
+        self.counted() & self.set(&Set::Verdict(verdict))
+    }
+
+    /// Returns the tagged images that are not superseded.
+    fn counted(&self) -> Numbers {
+        self.set(&Set::Current) - self.set(&Set::Superseded)
     }
 
     fn known(&self, number: u32) -> Option<&ListEntry> {

@@ -12,6 +12,7 @@
 //! against advisories. `finding_list` lists and counts the findings of all assets.
 
 mod affected;
+mod builds;
 mod corrected;
 mod covered;
 mod facts;
@@ -31,6 +32,7 @@ mod summary;
 mod vulnerable;
 
 pub(crate) use affected::AffectedDocuments;
+pub use builds::{BuildStatus, PlannedBuild};
 pub use facts::ImageFilter;
 pub(crate) use finding_list::{Hit, ImageHits};
 pub use inventory::IndexCoverage;
@@ -138,6 +140,7 @@ pub struct Estate {
     indexer: Arc<Indexer>,
     caches: finding_list::Caches,
     current: summary::CurrentAssets,
+    build_progress: tokio::sync::Mutex<builds::Progress>,
     clock: parking_lot::Mutex<SteadyClock>,
     _listener: AbortOnDrop<()>,
 }
@@ -168,7 +171,16 @@ impl Estate {
         let indexer = Arc::new(Indexer::new(shared, Arc::clone(&results), index));
         let _listener = AbortOnDrop(kedge_task::spawn(indexer::listen(Arc::clone(&indexer))));
         let (caches, current, clock) = Default::default();
-        Self { results, matcher, indexer, caches, current, clock, _listener }
+        Self {
+            results,
+            matcher,
+            indexer,
+            caches,
+            current,
+            build_progress: tokio::sync::Mutex::default(),
+            clock,
+            _listener,
+        }
     }
 
     /// Indexes new images and writes the index to disk. Returns the number of images added.

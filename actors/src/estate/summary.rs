@@ -15,7 +15,7 @@ use kedge_model::tokens::AccountName;
 use std::collections::HashMap;
 use std::sync::Arc;
 
-/// Counts of the images that a tag currently points to, and of the findings of current assets.
+/// Counts of the tagged images that are not superseded, and of the findings of current assets.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Summary {
     /// Images by analysis state.
@@ -82,9 +82,9 @@ impl Estate {
     /// leader must call this regularly.
     pub fn set_current_assets(&self, account: &AccountName, assets: &AssetFilter) {
         let containers = Arc::clone(&assets.containers);
-        self.current
-            .lock()
-            .insert(account.clone(), AssetFilter { containers, ..AssetFilter::default() });
+        let namespaces = assets.namespaces.clone();
+        let filter = AssetFilter { containers, namespaces, ..AssetFilter::default() };
+        self.current.lock().insert(account.clone(), filter);
     }
 
     /// Returns the filters that were set for `accounts`, and drops those of other accounts.

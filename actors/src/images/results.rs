@@ -5,7 +5,6 @@ pub(super) mod sbom_cache;
 
 use crate::images::bases::Bases;
 use crate::images::contents::Contents;
-use crate::images::version;
 use crate::limits::{CACHED_PACKAGES_MAX, CACHED_RESULTS_MAX, INDEXED_AT_A_TIME, KNOWN_STACKS_MAX};
 use crate::runtime::fault::Fault;
 use crate::runtime::recent::RecentCache;
@@ -34,13 +33,14 @@ pub struct Dockerfile {
     pub runs: Vec<(String, String)>,
 }
 
-/// An image's layers and declared base.
+/// An image's layers, declared base and build time.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Lineage {
     /// Diff IDs, lowest first.
     pub layers: Vec<Digest>,
     /// The base that the image declares.
     pub base: Option<StatedBase>,
+    pub built_at: Option<kedge_artifact::time::Timestamp>,
 }
 
 /// Reads results. Cheap to share.
@@ -211,7 +211,7 @@ impl Results {
     ) -> Result<(std::collections::BTreeMap<String, String>, Lineage), Fault> {
         let config = self.config(image).await?;
         let base = lineage::stated_base(&self.manifest_bytes(image).await?, &config.labels);
-        Ok((config.labels, Lineage { layers: config.diff_ids, base }))
+        Ok((config.labels, Lineage { layers: config.diff_ids, base, built_at: config.created }))
     }
 
     /// Returns the chain ID of the full layer stack, or `None` for an image without layers.
@@ -237,7 +237,7 @@ pub fn result(asset: &dyn StoredAsset) -> Result<&AnalysisResult, Fault> {
 }
 
 fn is_empty_import(result: &AnalysisResult) -> bool {
-    result.package_counts.is_empty() && version::is_imported(result)
+    result.package_counts.is_empty() && result.is_imported()
 }
 
 /// Returns the number of gaps of a result. An empty import has one gap, even if an earlier release

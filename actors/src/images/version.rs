@@ -60,12 +60,6 @@ fn is_older(stored: &str, own: &str) -> bool {
     versions.is_some_and(|(stored, own)| stored.is_older_than(&own))
 }
 
-/// Returns true if the result is an uploaded SBOM, not the analysis of a pulled image.
-#[must_use]
-pub fn is_imported(result: &AnalysisResult) -> bool {
-    Version::parse(&result.catalogers).is_none()
-}
-
 /// Returns true if an older analyzer than this node's produced the result. Imports are never outdated.
 #[must_use]
 pub fn is_outdated(result: &AnalysisResult) -> bool {

@@ -11,10 +11,14 @@ use futures::stream::FuturesUnordered;
 use kedge_model::command::entities::{self, Answer};
 use kedge_model::command::{Command, Response};
 use kedge_model::limits::{DELIVERIES_OF_ENDPOINT_MAX, DELIVERIES_TAKEN_MAX};
+use kedge_model::notification::Target;
 use kedge_model::notification::{
     Answer as NotificationAnswer, Change, Delivery, DeliveryId, Endpoint, Outcome, SendResult,
 };
+use kedge_model::ticket::{self, DECISION_DETAIL, Issue};
 use kedge_model::tokens::AccountName;
+use kedge_model::triage::TICKET_EVENT;
+use kedge_model::waiver::{RECIPIENT_DETAIL, REVIEW_EVENT};
 use kedge_notify::message::Message;
 use kedge_notify::sender::is_throttled;
 use kedge_state::notification;
@@ -168,17 +172,47 @@ fn begin(
     Ok(Some((place, Box::pin(attempt))))
 }
 
-/// Records the issue that a message created, if the issue closes with the message's alerts.
-async fn link_issue(services: &Services, delivery: &Delivery, url: String) -> Result<(), Fault> {
-    let Delivery { account, number, .. } = delivery;
-    if services.shared.handle.read(|view| notification::incident(view, account, *number))?.is_some()
+fn detail<'a>(delivery: &'a Delivery, event: &str, name: &str) -> Option<&'a str> {
+    let topic = delivery.topics.first().filter(|topic| topic.event == event)?;
+    topic.details.iter().find(|(key, _)| key == name).map(|(_, value)| value.as_str())
+}
+
+/// Records the issue that a message created, if the issue closes with its alerts or findings.
+async fn link_issue(services: &Services, delivery: &Delivery, issue: Issue) -> Result<(), Fault> {
+    let account = delivery.account.clone();
+    let message = delivery.number;
+
+    let decision = detail(delivery, TICKET_EVENT, DECISION_DETAIL).and_then(|id| id.parse().ok());
+    if let Some(decision) = decision {
+        let link = ticket::Change::Link { account, decision, message, issue };
+        services.shared.propose(link.into()).await?;
+        return Ok(());
+    }
+
+    if services
+        .shared
+        .handle
+        .read(|view| notification::incident(view, &account, message))?
+        .is_some()
     {
-        propose(services, Change::LinkIssue { delivery: (account.clone(), *number), url }).await?;
+        propose(services, Change::LinkIssue { delivery: (account, message), url: issue.api_url })
+            .await?;
     }
     Ok(())
 }
 
+/// Returns the endpoint with the recipient of a personal email.
+fn addressed(endpoint: &Endpoint, delivery: &Delivery) -> Endpoint {
+    let mut endpoint = endpoint.clone();
+    let recipient = detail(delivery, REVIEW_EVENT, RECIPIENT_DETAIL);
+    if let (Target::Smtp(mail), Some(recipient)) = (&mut endpoint.target, recipient) {
+        recipient.clone_into(&mut mail.to);
+    }
+    endpoint
+}
+
 async fn attempt(services: &Services, delivery: &Delivery, endpoint: &Endpoint) -> FinishedAttempt {
+    let endpoint = &addressed(endpoint, delivery);
     let notifications = &services.notifications;
     let assets = assets::look_up(services, delivery).await;
     let message = Message::with_assets(delivery, &endpoint.console_url, &assets);
@@ -186,11 +220,11 @@ async fn attempt(services: &Services, delivery: &Delivery, endpoint: &Endpoint) 
         Ok(secrets) => notifications.send(endpoint, &secrets, &message).await,
         Err(error) => Err(error),
     };
-    let issue_url = sent.as_ref().ok().and_then(|outcome| outcome.issue_url.clone());
-    if let Some(url) = issue_url
-        && let Err(error) = link_issue(services, delivery, url).await
+    let issue = sent.as_ref().ok().and_then(|outcome| outcome.issue.clone());
+    if let Some(issue) = issue
+        && let Err(error) = link_issue(services, delivery, issue).await
     {
-        tracing::warn!(account = %endpoint.account, %error, "failed to record the issue of an alert");
+        tracing::warn!(account = %endpoint.account, %error, "failed to record the issue of a message");
     }
     let (result, answer) = match sent {
         Ok(answer) => (answer.result, answer.text),

@@ -1,5 +1,5 @@
 //! The time-to-fix report. It measures the time from a tag's first image with a vulnerability to
-//! the tag's first image without that vulnerability.
+//! the tag's first image without that vulnerability. A line with superseded builds counts as one tag.
 
 use super::findings::{exploited, fixed_in, severity};
 use super::output::{Field, Output, Stop, field};
@@ -177,16 +177,22 @@ pub(super) async fn write(
     let filter = order.choice.images.clone().prepared();
     let name = |tag: &Tag| format!("{}/{}:{}", tag.registry, tag.repository, tag.tag);
     let mut tags = shared.handle.read(|view| tag::tags(view, &order.account))?;
-    tags.retain(|tag| filter.matches_name(&name(tag).to_lowercase()));
+    let (mut lines, in_lines) = estate.line_histories(&order.account).await?;
+    tags.retain(|tag| {
+        filter.matches_name(&name(tag).to_lowercase()) && !in_lines.contains(&name(tag))
+    });
+    lines.retain(|line| filter.matches_name(&line.name.to_lowercase()));
+
     let (mut means, mut waiting, mut count) = (Means::default(), Vec::new(), 0);
     let current: Vec<&Source> = selected.all.iter().filter_map(|it| it.source.as_deref()).collect();
-    let mut sources = source_histories(&current, &estate.all_sources(&order.account).await?);
-    let last = tags.len() + sources.len();
+    let mut series: Vec<_> = lines.into_iter().map(|line| (line.name, line.builds)).collect();
+    series.extend(source_histories(&current, &estate.all_sources(&order.account).await?));
+    let last = tags.len() + series.len();
     for place in 0..last {
         let (name, (images, missing)) = if let Some(tag) = tags.get(place) {
             (name(tag), shared.handle.read(|view| history(view, tag, order))?)
         } else {
-            let (name, uploads) = std::mem::take(&mut sources[place - tags.len()]);
+            let (name, uploads) = std::mem::take(&mut series[place - tags.len()]);
             (name, (uploads, 0))
         };
         count += images.len();

@@ -10,8 +10,7 @@ mod check_watches;
 mod collect_garbage;
 mod count_findings;
 mod delete_accounts;
-mod end_annotations;
-mod end_exceptions;
+mod expire_waivers;
 mod expiry_reminders;
 mod index_images;
 mod make_backups;
@@ -24,6 +23,7 @@ mod renew_logins;
 mod request_sync;
 mod send_notifications;
 mod settle_alerts;
+mod supersede_builds;
 mod watch_agents;
 
 use crate::runtime::periodic::Task;
@@ -48,8 +48,7 @@ const TASKS: &[Task<Services>] = &[
     collect_garbage::TASK,
     count_findings::TASK,
     delete_accounts::TASK,
-    end_annotations::TASK,
-    end_exceptions::TASK,
+    expire_waivers::TASK,
     index_images::TASK,
     make_backups::TASK,
     measure_disk::TASK,
@@ -62,5 +61,6 @@ const TASKS: &[Task<Services>] = &[
     settle_alerts::TASK,
     send_notifications::TASK,
     expiry_reminders::TASK,
+    supersede_builds::TASK,
     watch_agents::TASK,
 ];

@@ -1,4 +1,5 @@
 //! Records each account's counts for today, for trends. The last counts of a day are retained.
+//! Also ends the current period of each ledger.
 
 use crate::limits::DAY_INTERVAL;
 use crate::runtime::fault::Fault;
@@ -36,11 +37,15 @@ async fn record(services: Arc<Services>) -> Result<u64, Fault> {
     let mut days = Vec::new();
     for account in accounts.into_iter().filter(|it| it.state != AccountState::Deleting) {
         let assets = current.remove(&account.name).unwrap_or_default();
-        let summary = services.estate.summary(&account.name, assets).await?;
+        let summary = services.estate.summary(&account.name, assets.clone()).await?;
         // A partial count would stay in the trend as an improvement.
         if summary.generation.is_empty() || summary.pending > 0 {
             continue;
         }
+        if let Err(error) = services.estate.advance_ledger(&account.name, &assets).await {
+            tracing::warn!(account = %account.name, %error, "failed to record the changes of findings");
+        }
+
         let day = summary.day(today);
         // An account without images has no trend.
         if day != (Day { day: today, ..Day::default() }) {

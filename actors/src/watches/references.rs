@@ -3,9 +3,7 @@
 use super::Watches;
 use crate::runtime::fault::Fault;
 use crate::runtime::running_references::References;
-use crate::runtime::shared::blocking;
 use kedge_model::tokens::AccountName;
-use kedge_state::inventory;
 use std::collections::{HashMap, HashSet};
 
 impl Watches {
@@ -23,21 +21,12 @@ impl Watches {
             return Ok(HashMap::new());
         }
 
-        let handle = self.shared.handle.clone();
-        let account = account.clone();
-        let resolve = move || {
-            let mut references = References::new();
-            for name in names {
-                let reported = (name.image_digest.as_str(), name.image_tag.as_str());
-                let platform = name.platform.as_ref();
-                let image =
-                    handle.read(|it| inventory::image_on(it, &account, reported, platform))?;
-                if let Some(image) = image {
-                    references.entry(image.digest).or_default().insert(name.image_tag);
-                }
+        let mut references = References::new();
+        for (name, image) in self.resolve_names(account, names).await? {
+            if let Some(image) = image {
+                references.entry(image).or_default().insert(name.image_tag);
             }
-            Ok(references)
-        };
-        blocking(move || Ok(resolve())).await?
+        }
+        Ok(references)
     }
 }

@@ -247,7 +247,9 @@ impl Watches {
         }
         let names = self.running_names(account, used).await?;
         let now = self.now();
-        let missing = self.unknown_names(account, &names).await?;
+        let resolved = self.resolve_names(account, names.clone()).await?.into_iter();
+        let missing: Vec<Name> =
+            resolved.filter(|(_, image)| image.is_none()).map(|(name, _)| name).collect();
         let due: Vec<Name> = {
             let mut memory = self.running.lock();
             memory.failed.retain(|(owner, name), _| owner != account || names.contains(name));
@@ -269,31 +271,22 @@ impl Watches {
         Ok(count)
     }
 
-    /// Returns the names that identify none of the account's images.
-    async fn unknown_names(
+    /// Returns each name with the image of the account that it identifies, if any.
+    pub(super) async fn resolve_names(
         &self,
         account: &AccountName,
-        names: &BTreeSet<Name>,
-    ) -> Result<Vec<Name>, Fault> {
+        names: BTreeSet<Name>,
+    ) -> Result<Vec<(Name, Option<Digest>)>, Fault> {
         let handle = self.shared.handle.clone();
         let account = account.clone();
-        let names = names.clone();
 
-        let look_up = move || {
-            let mut unknown = Vec::new();
-            for name in names {
-                let reported = (name.image_digest.as_str(), name.image_tag.as_str());
-                let platform = name.platform.as_ref();
-                if handle
-                    .read(|it| inventory::image_on(it, &account, reported, platform))?
-                    .is_none()
-                {
-                    unknown.push(name);
-                }
-            }
-            Ok(unknown)
+        let resolve = move |name: Name| {
+            let reported = (name.image_digest.as_str(), name.image_tag.as_str());
+            let platform = name.platform.as_ref();
+            let image = handle.read(|it| inventory::image_on(it, &account, reported, platform))?;
+            Ok((name, image.map(|image| image.digest)))
         };
-        blocking(move || Ok(look_up())).await?
+        blocking(move || Ok(names.into_iter().map(resolve).collect())).await?
     }
 
     /// Returns an account's distinct running images.

@@ -1,5 +1,6 @@
 //! `kedgectl application`: groups images and sources into application versions and reports on them.
 
+mod export;
 mod record;
 pub(crate) mod version;
 
@@ -26,13 +27,11 @@ use kedge_api::anchore::applications::{
 };
 use kedge_api::kedge::applications::{
     ComposeVersion, CompositionRequest, GetVersionComposition, GetVersionFindings,
-    GetVersionPackages, GetVersionSbom, GetVersionVerdict, GetVersionVex, VersionComposition,
-    VersionFinding, VersionFindings, VersionMember, VersionPackage, VersionSbomQuery,
-    VersionVerdictQuery,
+    GetVersionPackages, GetVersionSbom, GetVersionVerdict, VersionComposition, VersionFinding,
+    VersionFindings, VersionMember, VersionPackage, VersionSbomQuery, VersionVerdictQuery,
 };
 use kedge_artifact::advisory::SeverityRank;
 use kedge_client::Client;
-use std::path::PathBuf;
 use std::str::FromStr;
 
 const NOTES: &str = "\
@@ -55,10 +54,12 @@ pub(crate) enum ApplicationCommand {
     Packages(VersionArgs),
     /// Evaluate a version against a policy; the worst verdict of its artifacts applies
     Check(CheckArgs),
+    /// Export a version's SBOM and its matching VEX document as a ZIP file
+    Export(export::ExportArgs),
     /// Export a merged SBOM for a version
     Sbom(SbomArgs),
     /// Export a version's VEX statements as OpenVEX
-    Vex(VexArgs),
+    Vex(export::VexArgs),
     /// Delete a version or a whole application; images and sources are kept
     Delete(DeleteArgs),
     /// Change an application's name or description
@@ -171,15 +172,6 @@ pub(crate) struct SbomArgs {
 }
 
 #[derive(Debug, Args)]
-pub(crate) struct VexArgs {
-    #[command(flatten)]
-    names: Names,
-    /// Write to this file instead of standard output
-    #[arg(short = 'f', long, value_name = "FILE")]
-    file: Option<PathBuf>,
-}
-
-#[derive(Debug, Args)]
 pub(crate) struct DeleteArgs {
     /// Application name or ID
     application: String,
@@ -219,16 +211,8 @@ pub(crate) async fn run(session: &Session, command: ApplicationCommand) -> Resul
         }
         ApplicationCommand::Check(args) => return check(session, &client, &args).await,
         ApplicationCommand::Sbom(args) => sbom(session, &client, &args).await?,
-        ApplicationCommand::Vex(args) => {
-            let Names { application, version } = args.names;
-            let document = client.bytes(GetVersionVex { application, version }).await?;
-            match &args.file {
-                Some(path) => {
-                    std::fs::write(path, document).map_err(|error| Failure::file(path, &error))?;
-                }
-                None => session.out.print(&document)?,
-            }
-        }
+        ApplicationCommand::Export(args) => export::export(session, &client, args).await?,
+        ApplicationCommand::Vex(args) => export::vex(session, &client, args).await?,
         ApplicationCommand::Delete(args) => delete(session, &client, &args).await?,
     }
     Ok(Exit::Ok)

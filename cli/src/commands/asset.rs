@@ -1,5 +1,7 @@
 //! `kedgectl asset`: lists images, sources and uploaded SBOMs with their verdicts and open findings.
 
+mod settings;
+
 use super::finding::filters::{AssetFilters, choice, not_blank};
 use crate::Session;
 use crate::exit::{Exit, Failure};
@@ -21,6 +23,8 @@ pub(super) const VERDICTS: &[&str] = &["stop", "warn", "incomplete", "go"];
 pub(crate) enum AssetCommand {
     /// List the current assets, worst verdict first
     List(Box<ListArgs>),
+    /// Show or change whether newer builds supersede older ones
+    Settings(settings::SettingsArgs),
 }
 
 #[derive(Debug, Args)]
@@ -53,8 +57,15 @@ pub(crate) struct ListArgs {
 }
 
 pub(crate) async fn run(session: &Session, command: AssetCommand) -> Result<Exit, Failure> {
-    let AssetCommand::List(args) = command;
-    let ListArgs { text, verdict, status, exploited, distro, sort, limit, output, filters } = *args;
+    match command {
+        AssetCommand::List(args) => list(session, *args).await?,
+        AssetCommand::Settings(args) => settings::run(session, args).await?,
+    }
+    Ok(Exit::Ok)
+}
+
+async fn list(session: &Session, args: ListArgs) -> Result<(), Failure> {
+    let ListArgs { text, verdict, status, exploited, distro, sort, limit, output, filters } = args;
     let client = session.client()?;
     let shared = filters.resolve(session, &client).await?.into_query();
     let query = ListAssetsQuery { text, verdict, status, exploited, distro, sort, ..shared };
@@ -77,8 +88,12 @@ pub(crate) async fn run(session: &Session, command: AssetCommand) -> Result<Exit
             .ui
             .note(&format!("older digests and versions: {count}; add --assets all to list them"));
     }
+    if all.superseded_count > 0 {
+        let count = all.superseded_count;
+        session.ui.note(&format!("superseded builds among them: {count} (--assets superseded)"));
+    }
     report(session.ui, all.rows.len(), all.row_count, &all.warnings);
-    Ok(Exit::Ok)
+    Ok(())
 }
 
 /// Pages are selected by offset, so a change between two requests shifts the rows.

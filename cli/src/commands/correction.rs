@@ -78,6 +78,7 @@ pub(crate) async fn run(session: &Session, command: CorrectionCommand) -> Result
                 ("packages", packages(&made).into()),
                 ("replace", pairs(&made.replace).into()),
             ];
+            super::waiver::warn_if_pending(session.ui, made.kedge_pending_approval.as_deref());
             args.output.object(session.out, "Correction", &made, facts)?;
         }
         CorrectionCommand::Get { id, output } => {

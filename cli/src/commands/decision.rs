@@ -249,7 +249,7 @@ pub(crate) fn summary_facts(covered: &FindingSummary) -> [(&'static str, Cell); 
 }
 
 /// Lists the first names of `total`, and counts the rest.
-fn names(first: &[String], total: u64, shown_max: usize) -> Cell {
+pub(crate) fn names(first: &[String], total: u64, shown_max: usize) -> Cell {
     let shown = &first[..first.len().min(shown_max)];
     match total.saturating_sub(shown.len() as u64) {
         0 => shown.join(", ").into(),
@@ -275,6 +275,15 @@ fn facts(row: &Decision) -> Vec<(&'static str, Cell)> {
         ("pending request", optional(request.as_deref())),
     ];
     facts.extend(summary_facts(&row.covered));
+    if let Some(review) = &row.review {
+        facts.push(("needs review", Cell::toned(review.summary(), Tone::Bad)));
+    }
+    if let Some(issue) = &row.issue {
+        let state = if issue.closed { "closed" } else { "open" };
+        let url = issue.url.as_deref().unwrap_or_default();
+        facts.push(("issue", format!("{} ({state}) {url}", issue.key).trim_end().into()));
+        facts.extend(issue.error.as_deref().map(|it| ("issue error", Cell::toned(it, Tone::Bad))));
+    }
     facts.push(("revision", row.revision.to_string().into()));
     facts.push(("repositories", row.repositories.join(" ").into()));
     facts
@@ -307,7 +316,7 @@ fn status(row: &Decision) -> Cell {
     }
 }
 
-fn columns() -> [Column<Decision>; 10] {
+fn columns() -> [Column<Decision>; 11] {
     [
         whole("ID", |row| row.id.to_string().into()),
         column("ACTION", |row| action(row).into()),
@@ -321,5 +330,6 @@ fn columns() -> [Column<Decision>; 10] {
         whole("EXPIRES", |row| row.expires_at.map_or_else(|| "never".into(), text::date).into()),
         wide("REASON", |row| row.reason.as_str().into()),
         wide("CREATED", |row| row.created_at.to_string().into()),
+        wide("ISSUE", |row| row.issue.as_ref().map_or("", |issue| &issue.key).into()),
     ]
 }

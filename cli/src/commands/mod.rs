@@ -63,6 +63,7 @@ mod verify;
 pub(crate) mod vex;
 pub(crate) mod view;
 pub(crate) mod vuln;
+pub(crate) mod waiver;
 pub(crate) mod workload;
 
 use crate::exit::{Exit, Failure};
@@ -119,6 +120,8 @@ pub(crate) enum Command {
     Feed(feed::FeedCommand),
     #[command(subcommand, visible_alias = "findings")]
     Finding(finding::FindingCommand),
+    #[command(subcommand, visible_alias = "waivers")]
+    Waiver(waiver::WaiverCommand),
     #[command(subcommand, visible_alias = "decisions")]
     Decision(decision::DecisionCommand),
     #[command(subcommand, visible_alias = "views")]
@@ -224,6 +227,7 @@ pub(crate) async fn run(session: &Session, command: Command) -> Result<Exit, Fai
         Command::Signer(command) => signer::run(session, command).await,
         Command::Feed(command) => feed::run(session, command).await,
         Command::Finding(command) => finding::run(session, command).await,
+        Command::Waiver(command) => waiver::run(session, command).await,
         Command::Decision(command) => decision::run(session, command).await,
         Command::View(command) => view::run(session, command).await,
         Command::Team(command) => team::run(session, command).await,

@@ -4,6 +4,7 @@
 //! `versions` handles a policy's history.
 
 mod local;
+mod origin;
 mod preview;
 mod versions;
 
@@ -120,6 +121,9 @@ pub(crate) struct UpdateArgs {
     /// Same as FILE
     #[arg(short = 'i', long, value_name = "FILE", conflicts_with = "file")]
     input: Option<PathBuf>,
+    /// Overwrite changes that were made after the file was exported
+    #[arg(long)]
+    force: bool,
     #[command(flatten)]
     output: ListOutput,
 }
@@ -251,7 +255,13 @@ async fn update(session: &Session, args: UpdateArgs) -> Result<(), Failure> {
     let fields: serde_json::Value = serde_json::from_str(document.get()).map_err(Failure::error)?;
     let missing = || Failure::usage(format!("{} has no 'id'; pass the policy ID", file.display()));
     let id = args.id.as_deref().or(fields["id"].as_str()).ok_or_else(missing)?;
-    let active = get(session, id).await?.active;
+
+    let stored = get(session, id).await?;
+    if let Some(mark) = fields["last_updated"].as_f64().filter(|_| !args.force) {
+        origin::check(session, id, mark, stored.policy.and_then(|it| it.last_updated)).await?;
+    }
+
+    let active = stored.active;
     print_warnings(session, &document).await;
     show(session, &args.output, &replace(session, id, active, Some(document)).await?)
 }
@@ -345,10 +355,14 @@ async fn replace(
 }
 
 async fn export(session: &Session, args: &ExportArgs) -> Result<(), Failure> {
+    // Read first, so that a concurrent change makes the mark too old and not too new.
+    let mark = origin::mark(session, &args.id).await?;
     let record = get(session, &args.id).await?;
-    let Some(document) = record.policy else {
+    let Some(mut document) = record.policy else {
         return Err(Failure::error("the node returned no policy document"));
     };
+    document.last_updated = mark;
+
     let bytes = pretty(&document)?;
     match &args.file {
         Some(path) => std::fs::write(path, bytes).map_err(|error| Failure::file(path, &error)),

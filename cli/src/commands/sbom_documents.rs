@@ -299,7 +299,7 @@ pub(crate) fn join(session: &Session, args: &MergeArgs) -> Result<Exit, Failure>
         merge(&documents).map_err(|error| Failure::error(&error).code("sbom_unmergeable"))?;
     // The merged SBOM takes the creation time of its newest input.
     let created = documents.iter().filter_map(|document| document.info.created).max();
-    let info = DocumentInfo { name: args.name.clone(), created, digest: None };
+    let info = DocumentInfo { name: args.name.clone(), created, ..DocumentInfo::default() };
     emit(session, &merged.sbom, &info, &args.output)?;
     if let Some(path) = &args.provenance {
         let by_id: BTreeMap<_, _> = merged.provenance.iter().collect();

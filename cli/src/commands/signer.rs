@@ -157,6 +157,7 @@ async fn add(session: &Session, AddArgs { name, flags, output }: AddArgs) -> Res
         session.confirm(&format!("replace signer {name} and verify its signatures again?"))?;
     }
     let added = client.call(PutSigner { signer: name, body: signer.into() }).await?;
+    super::waiver::warn_if_pending(session.ui, added.pending_approval.as_deref());
     output.object(session.out, "Signer", &added, facts(&added))
 }
 

@@ -308,7 +308,7 @@ async fn add(session: &Session, client: &Client, args: AddArgs) -> Result<(), Fa
             kedge_sbom::native::to_bytes(&content.sbom)
         }
     };
-    let added = import(client, &request, sbom, args.vex.as_deref()).await?;
+    let added = import(session, client, &request, sbom, args.vex.as_deref()).await?;
     let source = Artifact::Source(added.source.uuid.clone());
     if let Some(names) = &args.application {
         version::associate(session, client, names, &source).await?;
@@ -328,7 +328,7 @@ pub(crate) async fn upload(session: &Session, args: UploadArgs) -> Result<Exit, 
         ..SourceImportMetadata::default()
     };
     let sbom = input::document(&args.file)?;
-    let added = import(&client, &request, sbom, args.vex.as_deref()).await?;
+    let added = import(session, &client, &request, sbom, args.vex.as_deref()).await?;
     if args.vex.is_some() {
         session.ui.note("the VEX document applies to the whole account; see 'kedgectl vex list'");
     }
@@ -337,6 +337,7 @@ pub(crate) async fn upload(session: &Session, args: UploadArgs) -> Result<Exit, 
 }
 
 async fn import(
+    session: &Session,
     client: &Client,
     request: &SourceImportMetadata,
     sbom: Vec<u8>,
@@ -348,7 +349,9 @@ async fn import(
     form.put("vex", vex.map(input::document).transpose()?);
     let (media_type, bytes) = form.finish();
     let upload = Request::new(ImportSource {}).with_body(&media_type, bytes);
-    Ok(client.json(&client.fetch(upload).await?.bytes)?)
+    let source: SourceManifest = client.json(&client.fetch(upload).await?.bytes)?;
+    super::waiver::warn_if_pending(session.ui, source.kedge_pending_approval.as_deref());
+    Ok(source)
 }
 
 fn name(source: &Source) -> String {

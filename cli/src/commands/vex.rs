@@ -136,6 +136,7 @@ async fn add(session: &Session, args: AddArgs) -> Result<(), Failure> {
         let count = text::count_u64(*count, "statement");
         session.ui.warn(&format!("{count} cannot apply to anything: {reason} ('{example}')"));
     }
+    super::waiver::warn_if_pending(session.ui, added.pending_approval.as_deref());
     args.output.object(session.out, "VexDocument", &added, facts)
 }
 

@@ -30,6 +30,7 @@ pub(crate) const GROUPS: [(&str, &[&str]); 8] = [
         "Vulnerabilities and policies",
         &[
             "finding",
+            "waiver",
             "decision",
             "view",
             "team",

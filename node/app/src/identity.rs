@@ -47,6 +47,8 @@ pub struct Identity {
     /// The account the request acts in.
     pub account: AccountName,
     pub scope: Scope,
+    /// Identifies the API key with which the user logged in.
+    pub key_hash: Option<[u8; 32]>,
     /// Whether the user has every permission in every account. The scope still applies.
     pub is_administrator: bool,
     /// The permission of the request's route, if a role that is limited to teams can give it.
@@ -140,6 +142,7 @@ impl Login {
             home: user.account.clone(),
             account: user.account.clone(),
             scope: Scope::User,
+            key_hash: None,
             is_administrator: self.is_administrator,
             team_route: None,
         })

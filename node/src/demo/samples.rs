@@ -33,11 +33,14 @@ pub(super) struct Estate {
     images: Vec<Image>,
 }
 
-#[derive(Deserialize)]
+#[derive(Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Image {
     /// `TEAM/APPLICATION:TAG`.
     name: String,
+    /// The tags of superseded builds with the same packages.
+    #[serde(default)]
+    earlier: Vec<String>,
     /// The number of pods in each cluster.
     #[serde(default)]
     clusters: BTreeMap<String, usize>,
@@ -56,6 +59,13 @@ impl Image {
 
     fn reference(&self) -> String {
         format!("{REGISTRY}/{}", self.name)
+    }
+
+    /// Returns the image itself, and then its earlier builds.
+    fn builds(&self) -> impl Iterator<Item = Self> {
+        let repository = self.name.split(':').next().unwrap_or_default();
+        let earlier = move |tag| Self { name: format!("{repository}:{tag}"), ..self.clone() };
+        std::iter::once(self.clone()).chain(self.earlier.iter().map(earlier))
     }
 
     /// Returns a made-up digest.
@@ -85,6 +95,10 @@ impl Estate {
         Ok(toml::from_str(ESTATE)?)
     }
 
+    pub(super) fn current_count(&self) -> u64 {
+        self.images.len() as u64
+    }
+
     fn teams(&self) -> BTreeSet<&str> {
         self.images.iter().map(Image::team).collect()
     }
@@ -103,12 +117,12 @@ impl Estate {
             "architecture": "amd64", "os": "linux", "config": {"User": "app"},
             "rootfs": {"type": "layers", "diff_ids": []}, "history": history,
         });
-        let import = |image: &Image| {
+        let import = |image: Image| {
             let (tags, digest) = ([image.reference()], image.digest());
             let request = json!({"tags": tags, "digest": digest, "platform": "linux/amd64"});
             [("request", request), ("sbom", image.sbom()), ("config", config.clone())]
         };
-        self.images.iter().map(import).collect()
+        self.images.iter().flat_map(Image::builds).map(import).collect()
     }
 
     /// Returns the report of each cluster's agent.

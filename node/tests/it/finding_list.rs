@@ -1,7 +1,10 @@
 //! The findings of all assets in an account: order, filters, permissions and coverage.
 
 mod assets;
+mod builds;
+mod export;
 mod fixture;
+mod github;
 mod oracle;
 mod random;
 mod rebuild;
@@ -10,6 +13,7 @@ mod reports;
 mod retention;
 mod triage;
 mod updates;
+mod waivers;
 mod weekly;
 
 use fixture::{Fixture, Upload, column, get, list, python_image, upload};

@@ -8,6 +8,7 @@
 //! each, and `KEDGE_MODEL_NODES=3` runs a cluster.
 
 mod answers;
+mod approval;
 mod changes;
 mod documents;
 mod world;
@@ -25,6 +26,9 @@ use world::World;
 
 /// The number of seeds that run at once.
 const CONCURRENCY: usize = 3;
+
+/// The name and password of the second user.
+const APPROVER: (&str, &str) = ("bob", "x7#Kq9!vTz2m");
 
 struct Scenario {
     world: World,
@@ -66,6 +70,9 @@ impl Scenario {
         crate::admission::add(&nodes[0], &registry).await;
         let webhook = crate::admission::webhook(&nodes[0], json!([{"name": "all"}]), "block").await;
         let application = nodes[0].admin.post("/v2/applications", &json!({"name": "shop"})).await;
+        let approver =
+            json!({"username": APPROVER.0, "password": APPROVER.1, "role": "read-write"});
+        nodes[0].admin.post("/kedge/v1/accounts/admin/users", &approver).await;
 
         Self {
             world: World::new(registry.host()),

@@ -174,6 +174,16 @@ impl Client {
         body.map(|body| body.map(drop)).boxed()
     }
 
+    /// Uploads a JSON document exactly as given, and parses the response.
+    pub(crate) fn upload_json<T: DeserializeOwned + 'static>(
+        &self,
+        operation: impl Operation,
+        document: String,
+    ) -> Reply<'_, T> {
+        let request = operation.encode();
+        parse_body(request.route.path, self.upload_request(request, JSON, Body::from(document)))
+    }
+
     /// Sends strings as the file parts of a multipart form.
     pub(crate) fn send_parts(
         &self,

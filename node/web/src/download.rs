@@ -11,10 +11,11 @@ use kedge_api::anchore::content::{
     GetImageSbomCyclonedxJson, GetImageSbomNativeJson, GetImageSbomSpdxJson,
 };
 use kedge_api::anchore::stigs::GetImageStig;
-use kedge_api::kedge::applications::{GetVersionSbom, GetVersionVex};
+use kedge_api::kedge::applications::{ExportVersion, GetVersionSbom, GetVersionVex};
 use kedge_api::kedge::reports::{GetReportResult, RunReport};
 use kedge_api::kedge::support::GetSupportBundle;
 use kedge_api::kedge::vex::GetVexDocument;
+use kedge_api::kedge::waivers::GetWaiverDocument;
 use kedge_api::kedge::weekly_report::GetWeeklyReportPdf;
 use kedge_api::operation::{Operation, Request};
 use kedge_api::routes::Route;
@@ -34,6 +35,7 @@ const DOCUMENTS: &[&Route] = &[
     GetImageCyclonedxXml::ROUTE,
     GetImageStig::ROUTE,
     GetVexDocument::ROUTE,
+    GetWaiverDocument::ROUTE,
 ];
 
 /// Reports, application documents and support bundles. These can be large, so they are streamed
@@ -41,6 +43,7 @@ const DOCUMENTS: &[&Route] = &[
 const REPORTS: &[&Route] = &[
     GetVersionSbom::ROUTE,
     GetVersionVex::ROUTE,
+    ExportVersion::ROUTE,
     GetSupportBundle::ROUTE,
     GetReportResult::ROUTE,
     RunReport::ROUTE,

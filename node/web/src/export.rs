@@ -7,6 +7,7 @@ use crate::response::{set, with_headers};
 use crate::words::number;
 use http::header::{CACHE_CONTROL, CONTENT_DISPOSITION, CONTENT_TYPE};
 use http::{HeaderValue, StatusCode};
+use kedge_api::kedge::waivers::WAIVER_PAGE_MAX;
 use kedge_api::operation::Request;
 use kedge_api::routes::{self, Method};
 use kedge_rest::{Body, Response};
@@ -18,20 +19,22 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(crate) const PATH: &str = "/export";
 
 /// The API paths of the lists, each with whether it has pages and with its first columns.
-const LISTS: [(&str, bool, &[&str]); 5] = [
+const LISTS: [(&str, bool, &[&str]); 6] = [
     ("/kedge/v1/findings", true, &["key", "vulnerability.id", "package.name", "asset.name"]),
     ("/kedge/v1/assets", true, &["name", "kind", "verdict"]),
     ("/kedge/v1/workloads", true, &["cluster", "namespace", "kind", "name", "verdict"]),
     ("/kedge/v1/exceptions", false, &["id"]),
+    (WAIVERS, true, &["id", "status", "subject", "scope", "author", "reason"]),
     (IMAGE_PACKAGES, false, &["name", "version", "kind", "purl"]),
 ];
+const WAIVERS: &str = "/kedge/v1/waivers";
 const IMAGE_PACKAGES: &str = "/v2/images/{image_digest}/sboms/native-json";
 
 #[derive(Deserialize)]
 struct ListPage {
-    #[serde(alias = "exceptions", alias = "packages")]
+    #[serde(alias = "exceptions", alias = "packages", alias = "waivers")]
     rows: Vec<Value>,
-    #[serde(default)]
+    #[serde(default, alias = "total")]
     row_count: u64,
     next_offset: Option<u64>,
 }
@@ -96,12 +99,16 @@ fn to_csv(pages: &[Vec<u8>], first: &[&str]) -> Result<Vec<u8>, PageError> {
 }
 
 async fn fetch_pages(client: &Client, list: &Request) -> Result<Vec<Vec<u8>>, PageError> {
+    let has_waivers = list.route.path == WAIVERS;
+    let limit =
+        if has_waivers { WAIVER_PAGE_MAX.to_string() } else { EXPORT_PAGE_ROWS.to_string() };
+
     let (mut pages, mut offset) = (Vec::new(), Some(0));
     while let Some(current) = offset {
         let mut request = list.clone();
         request.query.retain(|(name, _)| name != "offset" && name != "limit");
         request.query.push(("offset".to_owned(), current.to_string()));
-        request.query.push(("limit".to_owned(), EXPORT_PAGE_ROWS.to_string()));
+        request.query.push(("limit".to_owned(), limit.clone()));
         let bytes = client.fetch(request).await?;
         let page = parse(&bytes)?;
         if page.row_count > EXPORT_ROWS_MAX {
@@ -111,7 +118,11 @@ async fn fetch_pages(client: &Client, list: &Request) -> Result<Vec<Vec<u8>>, Pa
                 number(EXPORT_ROWS_MAX)
             )));
         }
-        offset = page.next_offset.filter(|next| *next > current);
+
+        // The list of waivers has only a total.
+        let end = current + page.rows.len() as u64;
+        let next = page.next_offset.or((has_waivers && end < page.row_count).then_some(end));
+        offset = next.filter(|next| *next > current);
         pages.push(bytes);
     }
     Ok(pages)

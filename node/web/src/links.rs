@@ -9,10 +9,13 @@ use kedge_api::anchore::content::{
 };
 use kedge_api::anchore::stigs::GetImageStig;
 use kedge_api::anchore::system::GetOpenapi;
-use kedge_api::kedge::applications::{GetVersionSbom, GetVersionVex, VersionSbomQuery};
+use kedge_api::kedge::applications::{
+    ExportVersion, GetVersionSbom, GetVersionVex, VersionSbomQuery,
+};
 use kedge_api::kedge::reports::{GetReportResult, SavedReportQuery};
 use kedge_api::kedge::support::{GetSupportBundle, SupportBundleQuery};
 use kedge_api::kedge::vex::GetVexDocument;
+use kedge_api::kedge::waivers::GetWaiverDocument;
 use kedge_api::operation::Operation as _;
 use minijinja::value::Rest;
 use minijinja::{Environment, Error, ErrorKind, Value};
@@ -23,6 +26,8 @@ pub(crate) fn add_functions(environment: &mut Environment<'_>) {
     environment.add_function("export_link", |path: &str, queries: Rest<Value>| {
         page_with_queries(&format!("{}{path}", crate::export::PATH), queries)
     });
+    environment
+        .add_function("query_text", |query: Value| merge(vec![query]).map(|it| query_string(&it)));
     environment.add_function("openapi_link", || target(&GetOpenapi {}.encode()));
     environment.add_function("feed_upload_link", upload::link);
     environment.add_function("support_bundle_link", || {
@@ -33,9 +38,14 @@ pub(crate) fn add_functions(environment: &mut Environment<'_>) {
         link(GetImageStig { image_digest, evaluation_uuid })
     });
     environment.add_function("vex_link", |name: String| link(GetVexDocument { name }));
+    environment
+        .add_function("waiver_document_link", |waiver: String| link(GetWaiverDocument { waiver }));
     environment.add_function("version_sbom_link", version_sbom);
     environment.add_function("version_vex_link", |application: String, version: String| {
-        link(GetVersionVex { application, version })
+        link(GetVersionVex { application, version, query: Default::default() })
+    });
+    environment.add_function("version_export_link", |application: String, version: String| {
+        link(ExportVersion { application, version, query: Default::default() })
     });
     environment.add_function("report_result_link", |name: String, id: String, format: String| {
         link(GetReportResult { name, id, query: SavedReportQuery { format: Some(format) } })
@@ -66,13 +76,17 @@ pub(crate) fn page(path: &str, query: &BTreeMap<String, String>) -> String {
 
 /// Merges maps of query parameters into one link. Later maps override earlier maps.
 fn page_with_queries(path: &str, Rest(queries): Rest<Value>) -> Result<String, Error> {
+    Ok(page(path, &merge(queries)?))
+}
+
+fn merge(queries: Vec<Value>) -> Result<BTreeMap<String, String>, Error> {
     let mut merged = BTreeMap::new();
     for query in queries {
         for name in query.try_iter()? {
             merged.insert(name.to_string(), query.get_item(&name)?.to_string());
         }
     }
-    Ok(page(path, &merged))
+    Ok(merged)
 }
 
 fn image_document(image_digest: String, name: &str) -> Result<String, Error> {

@@ -36,9 +36,9 @@ struct Section {
 }
 
 const FINDINGS: &[Link] = &[
+    link("Waivers", "/waivers", Team("listVulnAnnotations")),
     link("Decisions", "/decisions", Team("listVulnAnnotations")),
-    link("Exceptions", "/exceptions", Account("listVulnAnnotations")),
-    link("Alerts", "/alerts", Account("listAlerts")),
+    link("Alerts", "/alerts", Team("listAlerts")),
     link("Vulnerability database", "/vulnerabilities", Team("listImages")),
 ];
 const ASSETS: &[Link] = &[
@@ -61,6 +61,7 @@ const CONFIGURATION: &[Link] = &[
 const ACCOUNT: &[Link] = &[
     link("Teams", "/teams", Team("listImages")),
     link("Remediation targets", "/triage-settings", Account("listImages")),
+    link("Superseded builds", "/builds", Account("listImages")),
     link("Access", "/access", Nothing),
     link("Events", "/events", Account("listEvents")),
     link("Audit log", "/audit", Account("listAuditRecords")),
@@ -100,7 +101,7 @@ static SECTIONS: [Section; 8] = [
     section(link("Packages", "/packages", Account("listImages")), "box"),
     Section {
         groups: &[("", POLICIES)],
-        ..section(link("Policies", "/policies", Account("listPolicies")), "shield")
+        ..section(link("Policies", "/policies", Team("listPolicies")), "shield")
     },
     section(link("Reports", "/reports", Account("viewReports")), "doc"),
     SETTINGS,
@@ -176,7 +177,7 @@ mod tests {
     #[test]
     fn every_page_is_in_the_menu_or_below_one_that_is() {
         // These pages redirect, or are reached from the layout or after signing in.
-        let others = [START, "/search", "/asset", "/running"];
+        let others = [START, "/search", "/asset", "/running", "/exceptions", "/exceptions/new"];
         for page in pages().filter(|page| !others.contains(&page.path)) {
             assert!(links().any(|(_, entry)| is_below(page.path, entry)), "{}", page.path);
         }

@@ -67,6 +67,18 @@ pub struct Remark {
 }
 
 impl Status {
+    /// Ranks a status from least to most cautious.
+    #[must_use]
+    pub const fn caution(self) -> u8 {
+        match self {
+            Self::NotAffected => 0,
+            Self::Fixed => 1,
+            Self::UnderInvestigation => 2,
+            Self::Affected => 3,
+            Self::Accepted => 4,
+        }
+    }
+
     /// Returns the OpenVEX name.
     #[must_use]
     pub const fn as_str(self) -> &'static str {

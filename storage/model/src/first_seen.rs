@@ -26,6 +26,12 @@ impl FindingKey {
         let (start, _) = digest.as_bytes().split_first_chunk().expect("a digest has 32 bytes");
         Self(u64::from_be_bytes(*start))
     }
+
+    /// Returns a shorter key, which is enough to distinguish the findings of one repository.
+    #[must_use]
+    pub const fn short(self) -> u32 {
+        (self.0 >> 32) as u32
+    }
 }
 
 /// Seconds since 1970. Takes half the space of a [`Timestamp`].

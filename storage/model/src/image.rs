@@ -129,6 +129,17 @@ pub struct AnalysisResult {
 }
 
 impl AnalysisResult {
+    /// Returns true for an uploaded SBOM. In the analysis of a pulled image, `catalogers` starts with
+    /// the release, a plus sign and 12 hex digits. The state machine depends on this rule.
+    #[must_use]
+    pub fn is_imported(&self) -> bool {
+        let Some((release, build)) = self.catalogers.split_once('+') else { return true };
+        let is_release =
+            release.starts_with(|c: char| c.is_ascii_digit()) && !release.contains(' ');
+        let digit_count = build.bytes().take_while(u8::is_ascii_hexdigit).count();
+        !(is_release && digit_count == 12)
+    }
+
     /// Returns all blobs that are needed to read the result.
     #[must_use]
     pub fn blobs(&self) -> Vec<Digest> {

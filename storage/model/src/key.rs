@@ -39,6 +39,11 @@ pub struct KeyUse {
     pub at: Timestamp,
 }
 
+/// The user who created a key, and so has seen its value. Keys from before cluster version 19 have no
+/// row.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KeyCreator(pub String);
+
 /// The commands of this module.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Change {

@@ -442,3 +442,18 @@ pub const WORKER_REFRESH_MS: u64 = 60_000;
 pub const WORKER_SILENCE_MS: u64 = 2 * WORKER_REFRESH_MS;
 /// Trusted signers per account. Each signature is checked against all of them.
 pub const SIGNERS_MAX: usize = 100;
+/// Changes per account that await approval, apart from decisions: a month of daily VEX uploads from
+/// 50 pipelines.
+pub const APPROVAL_REQUESTS_MAX: usize = 2_000;
+/// Deleted images per account whose import still needs approval. They share one row.
+pub const DELETED_IMAGES_KEPT_MAX: usize = 3_000;
+/// Vulnerabilities, and teams, that the review of one waiver names.
+pub const REVIEW_ITEMS_MAX: usize = 100;
+/// Images per command that marks superseded builds. Each may close alerts and queue messages.
+pub const BUILDS_MARKED_MAX: usize = 64;
+/// Repository patterns that keep a line for each minor version.
+pub const MINOR_LINE_PATTERNS_MAX: usize = 200;
+/// Teams in one period of the ledger. Each takes up to 120 bytes of the row.
+pub const LEDGER_TEAMS_MAX: usize = 250;
+/// The weekly report reads the periods of seven days.
+pub const LEDGER_KEPT_MS: i64 = 8 * 86_400_000;

@@ -4,7 +4,7 @@
 //! release they run. Since cluster version 10 the stored form is a code with parameters, and the text
 //! is rendered when it is read. Earlier versions store the text itself.
 //!
-//! - To reword a message, edit `rejections.rs` or `events.rs`. Keep its name, which is the code, and
+//! - To reword a message, edit its file in `message/`. Keep its name, which is the code, and
 //!   the order of its parameters.
 //! - `released.txt` holds the texts that cluster versions 5 to 9 store. Old logs are replayed with
 //!   them, so that file never changes.
@@ -43,9 +43,11 @@ macro_rules! messages {
 
 mod events;
 mod rejections;
+mod waivers;
 
 pub use events::*;
 pub use rejections::*;
+pub use waivers::*;
 
 struct Template {
     code: &'static str,
@@ -54,7 +56,7 @@ struct Template {
 }
 
 static TEMPLATES_BY_CODE: LazyLock<HashMap<&str, &Template>> = LazyLock::new(|| {
-    let all = rejections::TEMPLATES.iter().chain(events::TEMPLATES);
+    let all = rejections::TEMPLATES.iter().chain(events::TEMPLATES).chain(waivers::TEMPLATES);
     all.map(|template| (template.code, template)).collect()
 });
 
@@ -161,7 +163,8 @@ mod tests {
 
     #[test]
     fn codes_are_unique_and_templates_use_only_their_parameters() {
-        assert_eq!(TEMPLATES_BY_CODE.len(), rejections::TEMPLATES.len() + events::TEMPLATES.len());
+        let all = [rejections::TEMPLATES, events::TEMPLATES, waivers::TEMPLATES];
+        assert_eq!(TEMPLATES_BY_CODE.len(), all.iter().map(|it| it.len()).sum::<usize>());
         for template in TEMPLATES_BY_CODE.values() {
             for name in placeholders(template.text) {
                 assert!(template.parameters.contains(&name.as_str()), "{}: {name}", template.code);

@@ -133,7 +133,10 @@ impl Rules for Change {
     }
 
     fn level(&self) -> u32 {
-        LEVEL
+        let is_approval = |action: &String| action == Permission::ApproveVulnAnnotation.as_str();
+        let can_approve =
+            matches!(self, Self::Put { permissions, .. } if permissions.iter().any(is_approval));
+        if can_approve { crate::approval::LEVEL } else { LEVEL }
     }
 
     fn allowed_when_disk_full(&self) -> bool {

@@ -202,6 +202,8 @@ permissions! {
     CreateVulnAnnotation = "createVulnAnnotation", Write, VulnAnnotatorEditor;
     /// Change an annotation.
     UpdateVulnAnnotation = "updateVulnAnnotation", Write, VulnAnnotatorEditor;
+    /// Approve or reject another user's request to hide findings.
+    ApproveVulnAnnotation = "approveVulnAnnotation", Write, VulnAnnotatorEditor;
     /// Delete annotations, exceptions and VEX documents.
     DeleteVulnAnnotation = "deleteVulnAnnotation", Write, VulnAnnotatorEditor;
     /// Add a notification endpoint, or test one.

@@ -235,4 +235,6 @@ codes! {
     ViewNotFound = "view_not_found", 404;
     /// No such trusted signer.
     SignerNotFound = "signer_not_found", 404;
+    /// No such waiver, or it has no request that awaits approval.
+    WaiverNotFound = "waiver_not_found", 404;
 }

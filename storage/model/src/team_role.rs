@@ -3,9 +3,10 @@
 //! Such a grant never gives a permission in the account. It counts only where a route or command
 //! explicitly asks for the caller's teams.
 
-use crate::command::Needs;
 use crate::command::entities::Rules;
+use crate::command::{AddImage, Needs};
 use crate::group::GroupId;
+use crate::image::Image;
 use crate::permission::Permission;
 use crate::role::FOREVER;
 use crate::tokens::AccountName;
@@ -14,7 +15,7 @@ use kedge_artifact::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
 /// The permissions that a role can have within a team. Its other permissions do not apply.
-pub const TEAM_PERMISSIONS: [Permission; 12] = [
+pub const TEAM_PERMISSIONS: [Permission; 18] = [
     Permission::ListImages,
     Permission::GetImage,
     Permission::GetImageEvaluation,
@@ -27,7 +28,22 @@ pub const TEAM_PERMISSIONS: [Permission; 12] = [
     Permission::CreateVulnAnnotation,
     Permission::UpdateVulnAnnotation,
     Permission::DeleteVulnAnnotation,
+    Permission::ApproveVulnAnnotation,
+    Permission::CreateImage,
+    Permission::ListPolicies,
+    Permission::GetPolicy,
+    Permission::ListAlerts,
+    Permission::GetAlert,
 ];
+
+/// The first cluster version with all of [`TEAM_PERMISSIONS`]. Earlier versions have the first 12.
+pub const DEVELOPER_LEVEL: u32 = 19;
+
+/// Returns the permissions that make a role useful in a team.
+#[must_use]
+pub fn team_permissions(level: u32) -> &'static [Permission] {
+    if level < DEVELOPER_LEVEL { &TEAM_PERMISSIONS[..12] } else { &TEAM_PERMISSIONS }
+}
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Holder {
@@ -72,6 +88,9 @@ pub enum Change {
     Revoke {
         of: TeamRole,
     },
+    /// Adds an image for a caller who may add images only in some teams. Teams are not known here, so
+    /// the proposer checks the repository.
+    AddImage(Box<AddImage>),
 }
 
 /// The result of a [`Change`].
@@ -79,6 +98,7 @@ pub enum Change {
 pub enum Answer {
     Granted(TeamGrant),
     Revoked,
+    Image(Box<Image>),
 }
 
 impl Rules for Change {
@@ -86,11 +106,12 @@ impl Rules for Change {
         match self {
             Self::Grant { of, .. } => Needs::Account(&of.account, Permission::CreateRoleMember),
             Self::Revoke { of } => Needs::Account(&of.account, Permission::DeleteRoleMember),
+            Self::AddImage(_) => Needs::Row,
         }
     }
 
     fn level(&self) -> u32 {
-        LEVEL
+        if matches!(self, Self::AddImage(_)) { DEVELOPER_LEVEL } else { LEVEL }
     }
 
     fn allowed_when_disk_full(&self) -> bool {

@@ -3,7 +3,7 @@
 
 use crate::apply::{self, Work};
 use crate::row::{self, StateError, at};
-use crate::{limited_user, provider, role};
+use crate::{limited_user, provider, role, version};
 use kedge_artifact::time::Timestamp;
 use kedge_model::account::{Account, AccountState, User};
 use kedge_model::message;
@@ -141,6 +141,14 @@ pub(crate) fn enabled_user(
     Ok(Ok(user))
 }
 
+/// Before approving became a permission, editing included it. Custom roles get the new permission
+/// only when the cluster version is raised.
+pub(crate) fn effective(view: &dyn View, permission: Permission) -> Result<Permission, StateError> {
+    let is_implied = permission == Permission::ApproveVulnAnnotation
+        && version::level(view)? < kedge_model::approval::LEVEL;
+    Ok(if is_implied { Permission::UpdateVulnAnnotation } else { permission })
+}
+
 /// Checks that `caller` has `permission` in `account` at `now`, and returns its expiry ([`FOREVER`]
 /// if there is none).
 ///
@@ -164,6 +172,7 @@ pub fn check(
     if limited_user::is_administrator(view, &user)? {
         return Ok(Ok(FOREVER));
     }
+    let permission = effective(view, permission)?;
     // Users of the `admin` account can be administrators, so only administrators may manage them.
     let is_for_members =
         permission.is_system_wide() || (account.is_admin() && permission.is_user_management());

@@ -5,19 +5,22 @@
 //! one of the tags, and moves to another when that tag no longer fails with the image.
 
 mod bases;
+mod status;
+
+pub(crate) use status::newest_push;
+pub use status::{TagStatus, tag_status};
 
 use crate::apply::{Result, Work, reject};
 use crate::event::{self, Draft};
 use crate::row::checks as at;
 use crate::row::{self, StateError, rows};
-use crate::{evaluation, image, policy, refresh, tag};
+use crate::{image, refresh};
 use kedge_artifact::digest::Digest;
 use kedge_model::alert::{Alert, Answer, CLOSED_EVENT, Change, Closed, Edit, LEVEL, OPENED_EVENT};
 use kedge_model::evaluation::{Action, Evaluation};
 use kedge_model::event::EventLevel;
 use kedge_model::limits::{
     ALERT_EDITS_MAX, ALERTS_CLOSED_KEPT_MAX, ALERTS_SETTLED_MAX, EXCEPTION_TEXT_BYTES_MAX,
-    IMAGE_PLATFORMS_LOOK_MAX,
 };
 use kedge_model::message::{self, Message};
 use kedge_model::notification::INTEGRATIONS_LEVEL;
@@ -93,47 +96,6 @@ pub fn standing(view: &dyn View, account: &AccountName) -> Read<Vec<Alert>> {
     Ok(found)
 }
 
-/// The status of a tag under a policy.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum TagStatus {
-    /// At least one of the tag's images fails.
-    Fails(Box<Evaluation>),
-    /// All of the tag's images pass.
-    Passes,
-    /// The tag has not been evaluated yet.
-    Unknown,
-    /// The tag no longer needs to pass, for the given reason.
-    Gone(String),
-}
-
-/// Returns the status of a tag (`registry/repository:tag`) under a policy, from stored verdicts.
-/// The status covers the images of all platforms of the latest push.
-pub fn tag_status(
-    view: &dyn View,
-    account: &AccountName,
-    tag: &str,
-    policy: &str,
-) -> Read<TagStatus> {
-    if policy::active(view, account)?.is_none_or(|active| active.id != policy) {
-        return Ok(TagStatus::Gone(format!("the policy {policy} is not active any more")));
-    }
-    let images = newest_push(view, account, tag)?;
-    if images.is_empty() {
-        return Ok(TagStatus::Gone("no image has the tag any more".to_owned()));
-    }
-    let mut standing = TagStatus::Passes;
-    for digest in images {
-        match evaluation::latest(view, account, &digest, tag, policy)? {
-            Some(verdict) if verdict.action == Action::Stop => {
-                return Ok(TagStatus::Fails(Box::new(verdict)));
-            }
-            Some(_) => {}
-            None => standing = TagStatus::Unknown,
-        }
-    }
-    Ok(standing)
-}
-
 /// Returns true if a tag's alert, or its absence, matches the stored verdicts.
 pub fn is_settled(view: &dyn View, account: &AccountName, tag: &str, policy: &str) -> Read<bool> {
     let alert = of_tag(view, account, tag, policy)?;
@@ -145,39 +107,27 @@ pub fn is_settled(view: &dyn View, account: &AccountName, tag: &str, policy: &st
     }
 }
 
-/// Returns the images that a tag points to: several for an image index.
-pub(crate) fn newest_push(view: &dyn View, account: &AccountName, tag: &str) -> Read<Vec<Digest>> {
-    let parts = tag.split_once('/').and_then(|(registry, rest)| {
-        let (repository, tag) = rest.rsplit_once(':')?;
-        Some((registry, repository, tag))
-    });
-    let Some((registry, repository, name)) = parts else { return Ok(Vec::new()) };
-    let Some(tag) = tag::tag(view, account, registry, repository, name)? else {
-        return Ok(Vec::new());
-    };
-    let (mut images, mut index) = (Vec::new(), None);
-    for (digest, _) in tag.history.into_iter().take(IMAGE_PLATFORMS_LOOK_MAX) {
-        let Some(image) = image::brief(view, account, &digest)? else { continue };
-        if *index.get_or_insert(image.parent_digest) != image.parent_digest {
-            break;
-        }
-        images.push(digest);
-    }
-    Ok(images)
-}
-
 /// Opens, updates or closes the alerts of an evaluated tag, including alerts for earlier policies.
 pub(crate) fn on_evaluation(work: &mut Work<'_, '_>, verdict: &Evaluation) -> Result<()> {
     if !work.knows(LEVEL) {
         return Ok(());
     }
-    let prefix = at::alerts_by_tag(&verdict.account).text(&verdict.tag);
-    let known = row::keys(&work.txn, &prefix, ALERTS_SETTLED_MAX)?;
-    let mut policies: Vec<String> = known.iter().filter_map(|key| policy_of(key)).collect();
+    let mut policies = alerted_policies(&work.txn, &verdict.account, &verdict.tag)?;
     if verdict.action == Action::Stop && !policies.contains(&verdict.policy) {
         policies.push(verdict.policy.clone());
     }
     policies.iter().try_for_each(|policy| settle(work, &verdict.account, &verdict.tag, policy))
+}
+
+/// Updates the existing alerts of a tag.
+pub(crate) fn settle_tag(work: &mut Work<'_, '_>, account: &AccountName, tag: &str) -> Result<()> {
+    let policies = alerted_policies(&work.txn, account, tag)?;
+    policies.iter().try_for_each(|policy| settle(work, account, tag, policy))
+}
+
+fn alerted_policies(view: &dyn View, account: &AccountName, tag: &str) -> Read<Vec<String>> {
+    let known = row::keys(view, &at::alerts_by_tag(account).text(tag), ALERTS_SETTLED_MAX)?;
+    Ok(known.iter().filter_map(|key| policy_of(key)).collect())
 }
 
 /// Extracts the policy from an [`at::alert_of`] key.

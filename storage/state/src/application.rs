@@ -112,6 +112,7 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
             existing(work, account, id)?;
             delete_all(work, &parts_of(account, id))?;
             delete_all(work, &versions_of(account, id))?;
+            delete_all(work, &crate::build::ends_of_support(account, id))?;
             row::delete(&mut work.txn, all(account).text(id))?;
             Ok(Answer::Done)
         }
@@ -133,6 +134,7 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
         Change::DeleteVersion { account, application, id } => {
             existing_version(work, account, application, id)?;
             delete_all(work, &parts_of(account, application).text(id))?;
+            delete_all(work, &crate::build::ends_of_support(account, application).text(id))?;
             row::delete(&mut work.txn, versions_of(account, application).text(id))?;
             Ok(Answer::Done)
         }
@@ -154,7 +156,7 @@ fn existing(work: &Work<'_, '_>, account: &AccountName, id: &str) -> Result<Appl
     }
 }
 
-fn existing_version(
+pub(crate) fn existing_version(
     work: &Work<'_, '_>,
     account: &AccountName,
     application: &str,

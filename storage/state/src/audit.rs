@@ -16,6 +16,7 @@ use kedge_artifact::attestation::SigningMethod;
 use kedge_artifact::time::Timestamp;
 use kedge_model::admission;
 use kedge_model::application;
+use kedge_model::approval;
 use kedge_model::archive;
 use kedge_model::audit::{
     Answer, Attempt, AuditRecord, Change, Origin, RETENTION_SINCE, Retention,
@@ -280,12 +281,16 @@ fn subject_of(change: &Entity) -> String {
             | application::Change::CreateVersion { name, .. },
         ) => name.clone(),
         Entity::Decision(decision::Change::Create(it)) => it.summary.vulnerabilities.join(" "),
+        Entity::Approval(approval::Change::Review { waiver, is_approved, .. }) => {
+            format!("{waiver} approved={is_approved}")
+        }
         // The request path identifies the subject of the remaining changes.
         Entity::Import(_) | Entity::Source(_) | Entity::Application(_) => String::new(),
         Entity::OwnRole(_) | Entity::Group(_) | Entity::Reach(_) => String::new(),
         Entity::Lifecycle(lifecycle::Change::Delete { .. }) => String::new(),
         Entity::Notification(_) | Entity::Refresh(_) | Entity::Worker(_) => String::new(),
-        Entity::Verdict(_) => String::new(),
+        Entity::Verdict(_) | Entity::Ledger(_) | Entity::Ticket(_) => String::new(),
+        Entity::Approval(_) | Entity::Build(_) | Entity::Waiver(_) => String::new(),
         Entity::Decision(_) | Entity::Triage(_) | Entity::FirstSeen(_) => String::new(),
         Entity::Report(_) | Entity::Team(_) | Entity::TeamRole(_) => String::new(),
         Entity::Alert(_)

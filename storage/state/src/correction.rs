@@ -1,16 +1,18 @@
 //! Package corrections.
 
 use crate::apply::{Result, Work, reject};
-use crate::refresh;
 use crate::row::checks as at;
 use crate::row::{self, StateError, rows};
+use crate::{approval, refresh};
 use kedge_artifact::digest::Digest;
+use kedge_model::approval::{HeldChange, Request};
 use kedge_model::correction::{Answer, Change, Correction, Rule};
 use kedge_model::limits::{CORRECTION_BYTES_MAX, CORRECTIONS_MAX, EXCEPTION_IMAGES_MAX};
 use kedge_model::message;
 use kedge_model::rejection::RejectionCode;
 use kedge_model::tokens::{AccountName, Caller};
 use kedge_model::uuid;
+use kedge_model::waiver::WaiverId;
 use kedge_storage::kv::View;
 
 rows! {
@@ -30,6 +32,24 @@ pub fn get(view: &dyn View, account: &AccountName, id: &str) -> Read<Option<Corr
     Ok(found.filter(|correction| correction.id().eq_ignore_ascii_case(id)))
 }
 
+/// Like [`get`], but also finds a new correction that awaits approval.
+pub fn stored_or_requested(
+    view: &dyn View,
+    account: &AccountName,
+    id: &str,
+) -> Read<Option<Correction>> {
+    let stored = get(view, account, id)?;
+    if stored.is_some() || uuid::number(id).is_none() {
+        return Ok(stored);
+    }
+
+    let request = approval::get(view, account, &WaiverId::Correction(id.to_ascii_lowercase()))?;
+    let Some(Request { change: HeldChange::Correction(correction), .. }) = request else {
+        return Ok(None);
+    };
+    Ok(Some(correction))
+}
+
 pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> {
     let (Change::Add { account, images, .. }
     | Change::Update { account, images, .. }
@@ -42,13 +62,7 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
     }
     let answer = match change {
         Change::Add { rule, .. } => {
-            let known = row::keys(&work.txn, &at::corrections(account), CORRECTIONS_MAX)?;
-            if known.len() >= CORRECTIONS_MAX {
-                return reject(
-                    RejectionCode::Limit,
-                    message::too_many_corrections(&CORRECTIONS_MAX),
-                );
-            }
+            check_room(work, account)?;
             let (number, created_at) = (work.fresh(), work.at());
             put(work, account, rule, number, created_at)?
         }
@@ -58,6 +72,7 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
         }
         Change::Delete { id, .. } => {
             let known = existing(work, account, id)?;
+            approval::discard(work, account, &WaiverId::Correction(known.id()))?;
             row::delete(&mut work.txn, at::correction(account, known.number))?;
             Answer::Done
         }
@@ -68,8 +83,15 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
     Ok(answer)
 }
 
+fn check_room(work: &Work<'_, '_>, account: &AccountName) -> Result<()> {
+    if row::keys(&work.txn, &at::corrections(account), CORRECTIONS_MAX)?.len() < CORRECTIONS_MAX {
+        return Ok(());
+    }
+    reject(RejectionCode::Limit, message::too_many_corrections(&CORRECTIONS_MAX))
+}
+
 fn existing(work: &Work<'_, '_>, account: &AccountName, id: &str) -> Result<Correction> {
-    match get(&work.txn, account, id)? {
+    match stored_or_requested(&work.txn, account, id)? {
         Some(correction) => Ok(correction),
         None => reject(RejectionCode::CorrectionNotFound, message::correction_not_found()),
     }
@@ -98,6 +120,22 @@ fn put(
         created_at,
         last_updated: work.at(),
     };
-    row::put(&mut work.txn, at::correction(account, number), &correction)?;
+
+    let known = get(&work.txn, account, &correction.id())?;
+    if approval::is_required(work, account)? && known.is_none_or(|known| known.rule != *rule) {
+        approval::hold(work, account, HeldChange::Correction(correction.clone()))?;
+    } else {
+        store(work, &correction)?;
+    }
     Ok(Answer::Correction(Box::new(correction)))
+}
+
+pub(crate) fn store(work: &mut Work<'_, '_>, correction: &Correction) -> Result<()> {
+    let account = &correction.account;
+    if get(&work.txn, account, &correction.id())?.is_none() {
+        check_room(work, account)?;
+    }
+
+    approval::discard(work, account, &WaiverId::Correction(correction.id()))?;
+    Ok(row::put(&mut work.txn, at::correction(account, correction.number), correction)?)
 }

@@ -3,8 +3,9 @@
 use crate::apply::{Result, Work, cut, reject};
 use crate::event::{self, Draft};
 use crate::row::{self, StateError, rows};
-use crate::{notification, team_role, triage};
+use crate::{notification, team_role, ticket, triage, waiver};
 use kedge_artifact::time::Timestamp;
+use kedge_model::approval;
 use kedge_model::decision::{
     Action, Answer, Change, Create, Decision, Request, Status, Step, StepKind, Terms,
 };
@@ -16,7 +17,9 @@ use kedge_model::limits::{
 use kedge_model::message::{self, Message};
 use kedge_model::permission::Permission;
 use kedge_model::rejection::RejectionCode;
+use kedge_model::ticket::DECISION_DETAIL;
 use kedge_model::tokens::AccountName;
+use kedge_model::waiver::WaiverId;
 use kedge_storage::keyspaces::{Key, Keyspace};
 use kedge_storage::kv::View;
 
@@ -98,6 +101,9 @@ fn authorize(work: &Work<'_, '_>, change: &Change) -> Result<()> {
                 false => reject(RejectionCode::Forbidden, message::decision_exceeds_teams()),
             };
         }
+        Change::Review { account, id, .. } if work.knows(approval::LEVEL) => {
+            (account, id, Permission::ApproveVulnAnnotation)
+        }
         Change::Edit { account, id, .. } | Change::Review { account, id, .. } => {
             (account, id, Permission::UpdateVulnAnnotation)
         }
@@ -161,7 +167,11 @@ fn create(work: &mut Work<'_, '_>, command: &Create) -> Result<Decision> {
     let id = row::counter(&work.txn, counter(account, "id"))? + 1;
     row::set_counter(&mut work.txn, counter(account, "id"), id)?;
     if let Some(notice) = notice {
-        notification::send_notice(work, account, notice)?;
+        let mut notice = notice.clone();
+        if work.knows(kedge_model::ticket::LEVEL) {
+            notice.topic.details.push((DECISION_DETAIL.to_owned(), id.to_string()));
+        }
+        notification::send_notice(work, account, &notice)?;
     }
     let decision = Decision {
         account: account.clone(),
@@ -200,6 +210,7 @@ fn make_room(work: &mut Work<'_, '_>, account: &AccountName, size: u64) -> Resul
             );
         };
         row::delete(&mut work.txn, decisions(account).newest_first(oldest.id))?;
+        ticket::forget(work, account, oldest.id)?;
     }
     Ok(())
 }
@@ -219,7 +230,7 @@ fn propose(
 ) -> Result<Decision> {
     let settings = triage::settings(&work.txn, &decision.account)?;
     if !(settings.requires_approval && decision.action.closes_findings()) {
-        activate(work, &mut decision, terms.clone());
+        activate(work, &mut decision, terms.clone())?;
         add_step(work, &mut decision, kind, &terms.reason)?;
         return Ok(decision);
     }
@@ -231,7 +242,7 @@ fn propose(
     Ok(decision)
 }
 
-fn activate(work: &Work<'_, '_>, decision: &mut Decision, terms: Terms) {
+fn activate(work: &mut Work<'_, '_>, decision: &mut Decision, terms: Terms) -> Result<()> {
     // An expiry that is not recorded yet has already reopened the findings.
     set_status(decision, decision.status_at(work.at()));
     set_status(decision, Status::Active);
@@ -239,6 +250,7 @@ fn activate(work: &Work<'_, '_>, decision: &mut Decision, terms: Terms) {
     let soon = work.at().plus_ms(DECISION_NOTICE_MS);
     decision.is_reminded = terms.expires_at.is_some_and(|end| end <= soon);
     (decision.terms, decision.request) = (terms, None);
+    Ok(waiver::drop_review(work, &decision.account, &WaiverId::Decision(decision.id))?)
 }
 
 fn set_status(decision: &mut Decision, status: Status) {
@@ -271,7 +283,7 @@ fn review(
         return reject(RejectionCode::OwnRequest, message::decision_own_request(&decision.id));
     }
     check_terms(work, &decision.action, &request.terms)?;
-    activate(work, &mut decision, request.terms);
+    activate(work, &mut decision, request.terms)?;
     add_step(work, &mut decision, StepKind::Approved, comment)?;
     Ok(decision)
 }

@@ -2,7 +2,7 @@
 
 use crate::apply::{Result, Work, reject};
 use crate::row::{self, StateError, at, rows};
-use crate::{refresh, triage};
+use crate::{refresh, triage, waiver};
 use kedge_artifact::digest::Digest;
 use kedge_model::exception::{Answer, Change, Exception, Scope, Subject};
 use kedge_model::limits::{
@@ -12,6 +12,7 @@ use kedge_model::limits::{
 use kedge_model::message;
 use kedge_model::rejection::RejectionCode;
 use kedge_model::tokens::AccountName;
+use kedge_model::waiver::WaiverId;
 use kedge_storage::kv::View;
 
 rows! {
@@ -113,6 +114,7 @@ fn put(work: &mut Work<'_, '_>, exception: Exception) -> Result<Answer> {
     if is_new && known.len() >= EXCEPTIONS_MAX {
         return reject(RejectionCode::Limit, message::too_many_exceptions(&EXCEPTIONS_MAX));
     }
+    waiver::drop_review(work, account, &WaiverId::Exception(exception.id.clone()))?;
     row::put(&mut work.txn, place, &exception)?;
     Ok(Answer::Exception(Box::new(exception)))
 }

@@ -11,8 +11,9 @@ use crate::apply::{Result, Work, reject};
 use crate::row::{self, StateError, archive_keys, at};
 use crate::subscription::events;
 use crate::version::{self, OLDER_TAGS_SINCE};
-use crate::{annotation, archive, event, job, signature, stig, tag};
+use crate::{annotation, approval, archive, build, event, job, signature, stig, tag};
 use kedge_artifact::digest::Digest;
+use kedge_model::approval::HeldChange;
 use kedge_model::archive::LastRun;
 use kedge_model::command::{AddImage, Response};
 use kedge_model::event::{Event, EventLevel};
@@ -24,6 +25,7 @@ use kedge_model::limits::{
 use kedge_model::message;
 use kedge_model::rejection::RejectionCode;
 use kedge_model::tokens::AccountName;
+use kedge_model::waiver::WaiverId;
 use kedge_storage::keyspaces::{Key, Keyspace};
 use kedge_storage::kv::View;
 use std::collections::BTreeSet;
@@ -43,6 +45,14 @@ pub(crate) fn add_as(
     command: &AddImage,
     priority: Priority,
 ) -> Result<Response> {
+    Ok(Response::Image(Box::new(add_with_analysis(work, command, priority)?)))
+}
+
+pub(crate) fn add_with_analysis(
+    work: &mut Work<'_, '_>,
+    command: &AddImage,
+    priority: Priority,
+) -> Result<Image> {
     let account = &command.account;
     let (mut image, fresh) = record(work, command)?;
     let active = active_analysis(work, account, &image.digest)?;
@@ -55,11 +65,11 @@ pub(crate) fn add_as(
         job::enqueue(work, account, task, priority)?;
     }
     write(work, &image)?;
-    Ok(Response::Image(Box::new(image)))
+    Ok(image)
 }
 
 /// Adds an image that was analyzed elsewhere. An existing result is kept unless the command has
-/// `force`.
+/// `force`. A node's analysis is also kept while the import awaits approval.
 pub(crate) fn import(
     work: &mut Work<'_, '_>,
     command: &AddImage,
@@ -78,10 +88,45 @@ pub(crate) fn import(
         write(work, &image)?;
         return Ok(image);
     }
-    analysis::store(work, &mut image, result, ("import", from))?;
-    let task = Task::Evaluate { digest: image.digest };
-    job::enqueue(work, &command.account, task, Priority::Interactive)?;
+
+    if approval::protects_analysis(work, &image)? {
+        write(work, &image)?;
+        approval::hold(work, &image.account, HeldChange::Sbom(image.digest, result.clone()))?;
+        return match image.result {
+            Some(_) => Ok(image),
+            None => add_with_analysis(work, &command, Priority::Interactive),
+        };
+    }
+
+    store_import(work, &mut image, result, from)?;
     Ok(image)
+}
+
+fn store_import(
+    work: &mut Work<'_, '_>,
+    image: &mut Image,
+    result: &AnalysisResult,
+    from: String,
+) -> Result<()> {
+    approval::discard(work, &image.account, &WaiverId::Sbom(image.digest))?;
+    analysis::store(work, image, result, ("import", from))?;
+
+    let task = Task::Evaluate { digest: image.digest };
+    job::enqueue(work, &image.account, task, Priority::Interactive)?;
+    Ok(())
+}
+
+/// Stores an approved import.
+pub(crate) fn replace_result(
+    work: &mut Work<'_, '_>,
+    account: &AccountName,
+    digest: &Digest,
+    result: &AnalysisResult,
+) -> Result<()> {
+    let Some(mut image) = brief(&work.txn, account, digest)? else {
+        return reject(RejectionCode::ImageNotFound, message::image_not_found());
+    };
+    store_import(work, &mut image, result, String::new())
 }
 
 /// Applies the command to the image without writing the row. Returns the image and whether it is
@@ -111,6 +156,7 @@ fn record(work: &mut Work<'_, '_>, command: &AddImage) -> Result<(Image, bool)> 
     image.last_updated = work.at();
     if tag::point(work, command)? {
         let name = format!("{}/{}:{}", command.registry, command.repository, command.tag);
+        build::make_current(work, account, &image.digest)?;
         events::moved(work, &image, &name)?;
         // The tag needs a verdict and possibly an alert. No analysis will provide them.
         if work.knows(kedge_model::refresh::LEVEL) && image.result.is_some() {
@@ -232,6 +278,8 @@ pub(crate) fn delete(
 pub(crate) fn remove_rows(work: &mut Work<'_, '_>, image: &Image) -> Result<()> {
     let account = &image.account;
     annotation::forget_image(work, account, &image.digest)?;
+    approval::forget_image(work, image)?;
+    build::forget_image(work, account, &image.digest)?;
     family::replace(work, account, image.result.as_ref(), None)?;
     stig::forget_image(work, account, &image.digest)?;
     crate::verdict::forget_asset(work, image)?;

@@ -2,10 +2,11 @@
 
 use crate::apply::{Result, Work, reject};
 use crate::row::{self, StateError, at, people, rows};
-use crate::{access, provider, role};
+use crate::{access, provider, role, triage};
 use kedge_artifact::time::Timestamp;
 use kedge_model::account::User;
-use kedge_model::key::{ACCOUNT_ONLY_LEVEL, Answer, ApiKey, Change, KeyUse};
+use kedge_model::approval;
+use kedge_model::key::{ACCOUNT_ONLY_LEVEL, Answer, ApiKey, Change, KeyCreator, KeyUse};
 use kedge_model::limits::{
     KEY_MS_MAX, KEY_NAME_BYTES_MAX, KEYS_MAX, KEYS_USED_MAX, POLICY_TEXT_BYTES_MAX,
 };
@@ -13,12 +14,13 @@ use kedge_model::message;
 use kedge_model::permission::Permission;
 use kedge_model::rejection::RejectionCode;
 use kedge_model::tokens::{AccountName, Caller};
-use kedge_storage::keyspaces::{KeyReader, Keyspace};
+use kedge_storage::keyspaces::{Key, KeyReader, Keyspace};
 use kedge_storage::kv::View;
 
 rows! {
     ApiKey => ApiKeys, 1, "api key", [];
     KeyUse => ApiKeyUses, 1, "api key use", [];
+    KeyCreator => ApiKeyCreators, 1, "api key creator", [];
 }
 
 pub fn get(
@@ -66,6 +68,15 @@ pub fn by_hash(
 /// Returns true if the key is valid only in its user's own account.
 pub fn is_account_only(view: &dyn View, key: &ApiKey) -> std::result::Result<bool, StateError> {
     Ok(view.get(&people::account_only_key(&key.hash).build())?.is_some())
+}
+
+fn creator_of(hash: &[u8; 32]) -> Key {
+    Key::new(Keyspace::ApiKeyCreators).fixed(hash)
+}
+
+/// Returns the user who created a key, if that was recorded.
+pub fn creator(view: &dyn View, key: &ApiKey) -> std::result::Result<Option<String>, StateError> {
+    Ok(row::get(view, creator_of(&key.hash))?.map(|KeyCreator(user)| user))
 }
 
 pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> {
@@ -199,6 +210,11 @@ fn create(work: &mut Work<'_, '_>, key: ApiKey) -> Result<Answer> {
     if known.len() == KEYS_MAX {
         return reject(RejectionCode::Limit, message::too_many_keys(&key.user, &KEYS_MAX));
     }
+
+    if work.knows(approval::LEVEL) {
+        let creator = KeyCreator(triage::author(work));
+        row::put(&mut work.txn, creator_of(&key.hash), &creator)?;
+    }
     put(work, key)
 }
 
@@ -220,6 +236,9 @@ fn put(work: &mut Work<'_, '_>, mut key: ApiKey) -> Result<Answer> {
 fn delete(work: &mut Work<'_, '_>, key: &ApiKey) -> Result<()> {
     if work.knows(ACCOUNT_ONLY_LEVEL) {
         row::delete(&mut work.txn, people::account_only_key(&key.hash))?;
+    }
+    if work.knows(approval::LEVEL) {
+        row::delete(&mut work.txn, creator_of(&key.hash))?;
     }
     remove(work, key)
 }

@@ -25,7 +25,9 @@ pub use query::{
     deliveries, delivery, endpoint, endpoints, incident, is_due, is_on, kinds, reminded, state,
 };
 pub(crate) use reschedule::reschedule;
-pub(crate) use route::{EventContext, check_enabled, release, route_event, send_notice};
+pub(crate) use route::{
+    EventContext, check_enabled, release, route_event, send_follow_up, send_notice,
+};
 pub(crate) use send::{forget_account, prune};
 
 use crate::apply::{Result, Work, reject};

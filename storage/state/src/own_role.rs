@@ -147,6 +147,18 @@ fn put(
     Ok(Answer::Role(role))
 }
 
+/// Lets the custom roles that could approve decisions keep doing so.
+pub(crate) fn add_approval(work: &mut Work<'_, '_>) -> Result<()> {
+    for mut role in list(&work.txn)? {
+        if role.permissions.iter().any(|it| it == Permission::UpdateVulnAnnotation.as_str()) {
+            role.permissions.push(Permission::ApproveVulnAnnotation.as_str().to_owned());
+            role.permissions.sort_unstable();
+            row::put(&mut work.txn, people::own_role(&role.name), &role)?;
+        }
+    }
+    Ok(())
+}
+
 /// Deletes a role and its grants, so that its holders do not get a later role with the same name.
 fn delete(work: &mut Work<'_, '_>, name: &str) -> Result<Answer> {
     let AnyRole::Custom(_) = existing(work, name)? else {

@@ -2,9 +2,10 @@
 
 use crate::apply::{Result, Work, reject};
 use crate::row::{self, StateError, rows};
-use crate::{image, refresh};
-use kedge_artifact::attestation::SigningMethod;
+use crate::{approval, image, refresh};
+use kedge_artifact::attestation::{Kind, SigningMethod};
 use kedge_artifact::digest::Digest;
+use kedge_model::approval::HeldChange;
 use kedge_model::event::Event;
 use kedge_model::limits::SIGNERS_MAX;
 use kedge_model::message;
@@ -14,6 +15,7 @@ use kedge_model::signature::{
     VerifiedDocument,
 };
 use kedge_model::tokens::{AccountName, Caller};
+use kedge_model::waiver::WaiverId;
 use kedge_storage::keyspaces::{Key, Keyspace};
 use kedge_storage::kv::View;
 
@@ -125,7 +127,11 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
             put_signer(work, account, name, method, *trusted_root, Some(kinds))
         }
         Change::DeleteSigner { account, name } => {
+            let had_request = approval::discard(work, account, &WaiverId::Signer(name.clone()))?;
             let Some(known) = signer(&work.txn, account, name)? else {
+                if had_request {
+                    return Ok(Answer::Done);
+                }
                 return reject(RejectionCode::SignerNotFound, message::signer_not_found());
             };
             row::delete(&mut work.txn, signer_key(account, name))?;
@@ -153,14 +159,11 @@ fn put_signer(
         settings.extend(row::encode_borrowing::<TrustedKinds, _>(kinds, 32)?);
     }
     let id = Digest::of(&settings);
-    match (signer(&work.txn, account, name)?, kinds) {
-        (Some(known), _) if known.row.id == id => return Ok(Answer::Signer(Box::new(known.row))),
-        (_, Some(kinds)) => row::put(&mut work.txn, kinds_key(account, name), kinds)?,
-        (Some(StoredSigner { kinds: Some(_), .. }), None) => {
-            row::delete(&mut work.txn, kinds_key(account, name))?;
-        }
-        (_, None) => {}
+    if let Some(known) = signer(&work.txn, account, name)?.filter(|known| known.row.id == id) {
+        approval::discard(work, account, &WaiverId::Signer(name.to_owned()))?;
+        return Ok(Answer::Signer(Box::new(known.row)));
     }
+
     let signer = TrustedSigner {
         name: name.to_owned(),
         method: method.clone(),
@@ -172,9 +175,37 @@ fn put_signer(
             Caller::Node(node) => node.to_string(),
         },
     };
-    row::put(&mut work.txn, signer_key(account, name), &signer)?;
-    update_set(work, account)?;
+
+    if is_trusted_for_vex(kinds) && approval::is_required(work, account)? {
+        approval::hold(work, account, HeldChange::Signer(signer.clone(), kinds.cloned()))?;
+    } else {
+        store_signer(work, account, &signer, kinds)?;
+    }
     Ok(Answer::Signer(Box::new(signer)))
+}
+
+#[must_use]
+pub fn is_trusted_for_vex(kinds: Option<&TrustedKinds>) -> bool {
+    kinds.is_none_or(|kinds| kinds.0.contains(&Kind::Vex))
+}
+
+pub(crate) fn store_signer(
+    work: &mut Work<'_, '_>,
+    account: &AccountName,
+    new: &TrustedSigner,
+    kinds: Option<&TrustedKinds>,
+) -> Result<()> {
+    let name = &new.name;
+    let was_limited = signer(&work.txn, account, name)?.is_some_and(|known| known.kinds.is_some());
+    match kinds {
+        Some(kinds) => row::put(&mut work.txn, kinds_key(account, name), kinds)?,
+        None if was_limited => row::delete(&mut work.txn, kinds_key(account, name))?,
+        None => {}
+    }
+
+    approval::discard(work, account, &WaiverId::Signer(name.clone()))?;
+    row::put(&mut work.txn, signer_key(account, name), new)?;
+    update_set(work, account)
 }
 
 fn update_set(work: &mut Work<'_, '_>, account: &AccountName) -> Result<()> {

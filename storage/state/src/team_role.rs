@@ -2,16 +2,19 @@
 
 use crate::apply::{Refusal, Result, Work, reject};
 use crate::row::{self, StateError, rows};
-use crate::{access, account, group, own_role, role, team, triage, user};
+use crate::{access, account, group, image, own_role, role, team, triage, user};
 use kedge_artifact::time::Timestamp;
 use kedge_model::account::{AccountState, User};
+use kedge_model::job::Priority;
 use kedge_model::limits::TEAM_GRANTS_MAX;
 use kedge_model::message;
 use kedge_model::own_role::AnyRole;
 use kedge_model::permission::Permission;
 use kedge_model::rejection::RejectionCode;
 use kedge_model::team::is_team_name;
-use kedge_model::team_role::{Answer, Change, Holder, TEAM_PERMISSIONS, TeamGrant, TeamRole};
+use kedge_model::team_role::{
+    Answer, Change, Holder, TEAM_PERMISSIONS, TeamGrant, TeamRole, team_permissions,
+};
 use kedge_model::tokens::{AccountName, Caller};
 use kedge_storage::keyspaces::{Key, Keyspace};
 use kedge_storage::kv::View;
@@ -74,6 +77,7 @@ pub fn teams(
     {
         return Ok(Vec::new());
     }
+    let permission = access::effective(view, permission)?;
     let mut teams = BTreeSet::new();
     for TeamGrant { of, .. } in held(view, user, account, now)? {
         if own_role::named(view, &of.role)?.is_some_and(|role| role.permits(permission)) {
@@ -116,6 +120,11 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
             row::delete(&mut work.txn, key(of))?;
             Ok(Answer::Revoked)
         }
+        Change::AddImage(command) => {
+            allow(work, &command.account, Permission::CreateImage)?;
+            let image = image::add_with_analysis(work, command, Priority::Interactive)?;
+            Ok(Answer::Image(Box::new(image)))
+        }
     }
 }
 
@@ -144,7 +153,10 @@ fn give(work: &mut Work<'_, '_>, grant: TeamGrant) -> Result<Answer> {
     if grant.end() <= work.at() {
         return reject(RejectionCode::Invalid, message::grant_expiry_in_past());
     }
-    if !existing_role(work, role)?.permissions().any(|it| TEAM_PERMISSIONS.contains(&it)) {
+    if !existing_role(work, role)?
+        .permissions()
+        .any(|it| team_permissions(work.level).contains(&it))
+    {
         return reject(RejectionCode::Invalid, message::role_not_for_teams(role));
     }
     // A new grant replaces the existing grant. An earlier expiry therefore revokes the role for the

@@ -2,7 +2,7 @@
 
 use crate::apply::{Result, Work, reject};
 use crate::row::{self, StateError, at, rows};
-use crate::{notification, team, team_role};
+use crate::{approval, notification, team, team_role};
 use kedge_model::account::Account;
 use kedge_model::limits::{
     NOTICE_ENDPOINTS_MAX, SAVED_VIEWS_MAX, TARGET_DAYS_MAX, TRIAGE_NAME_BYTES_MAX,
@@ -103,6 +103,9 @@ fn set_settings(work: &mut Work<'_, '_>, account: &AccountName, new: &Settings) 
     // A user whose decisions need approval must not be able to lift that requirement.
     if settings(&work.txn, account)?.requires_approval != new.requires_approval {
         work.allow(account, Permission::CreateRoleMember)?;
+        if work.knows(kedge_model::approval::LEVEL) {
+            approval::end_vex_exemption(work, account)?;
+        }
     }
     Ok(row::put(&mut work.txn, settings_of(account), new)?)
 }

@@ -23,6 +23,8 @@ pub struct Export {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ExportStatement {
     pub vulnerability: String,
+    /// Other IDs of the vulnerability.
+    pub aliases: Vec<String>,
     /// Package URLs of the packages that the statement applies to; empty for the whole image.
     pub packages: Vec<String>,
     pub status: Status,
@@ -97,6 +99,9 @@ fn openvex_statement<'a>(
         "status": status.as_str(),
         "timestamp": time(entry.at),
     });
+    if !entry.aliases.is_empty() {
+        statement["vulnerability"]["aliases"] = json!(entry.aliases);
+    }
     let is_known = JUSTIFICATIONS.iter().any(|(word, _)| *word == entry.justification);
     match status {
         Status::NotAffected => {
@@ -105,7 +110,7 @@ fn openvex_statement<'a>(
             }
             // OpenVEX requires a justification or an impact statement.
             let impact = first(&[&entry.impact, if is_known { "" } else { &entry.notes }]);
-            let other = (!is_known).then_some("the image is not affected");
+            let other = (!is_known).then_some("the product is not affected");
             if let Some(impact) = impact.or(other) {
                 statement["impact_statement"] = impact.into();
             }
@@ -364,6 +369,7 @@ mod tests {
     fn entry(vulnerability: &str, status: Status, justification: &str) -> ExportStatement {
         ExportStatement {
             vulnerability: vulnerability.into(),
+            aliases: Vec::new(),
             packages: vec!["pkg:deb/debian/openssl@3.0".into()],
             status,
             justification: justification.into(),

@@ -170,7 +170,7 @@ impl<'a> Statements<'a> {
         };
         let each: Option<Vec<Remark>> = cves.iter().map(of_cve).collect();
         // The most cautious status applies to the group.
-        each?.into_iter().max_by_key(|remark| caution(remark.status))
+        each?.into_iter().max_by_key(|remark| remark.status.caution())
     }
 
     fn may_be_about(&self, id: &str) -> bool {
@@ -327,18 +327,7 @@ fn is_go_program(package: &&Package) -> bool {
 
 /// Returns a statement's precedence. An exception overrides even newer documents.
 const fn weight(at: Option<Timestamp>, status: Status) -> (bool, Option<Timestamp>, u8) {
-    (matches!(status, Status::Accepted), at, caution(status))
-}
-
-/// Ranks a status from least to most cautious.
-const fn caution(status: Status) -> u8 {
-    match status {
-        Status::NotAffected => 0,
-        Status::Fixed => 1,
-        Status::UnderInvestigation => 2,
-        Status::Affected => 3,
-        Status::Accepted => 4,
-    }
+    (matches!(status, Status::Accepted), at, status.caution())
 }
 
 fn remark(statement: &Statement) -> Remark {

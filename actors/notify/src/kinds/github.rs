@@ -1,6 +1,6 @@
-//! Creates and closes issues with GitHub's REST API.
+//! Creates, closes and reopens issues with GitHub's REST API.
 
-use super::issues::{check_exists, closed, created, issue_id, label};
+use super::issues::{check_exists, created, issue_id, label, updated};
 use super::{MessageText, named_or_bearer, under};
 use crate::DeliveryOutcome;
 use crate::limits::GITHUB_BACKOFF_MS;
@@ -60,29 +60,34 @@ impl GitHubApi<'_> {
         words: &MessageText,
     ) -> Result<DeliveryOutcome, DeliveryOutcome> {
         let issues = under(base, &["repos", &self.target.owner, &self.target.repository, "issues"]);
-        if let Some(closing) = message.closing() {
-            return in_time(base, self.close(&issues, &closing)).await;
+        if let Some(closing) = message.issue_update() {
+            return in_time(base, self.update(&issues, &closing)).await;
         }
         let body = new_issue(self.target, &message.id, words);
         let response = self.call(Method::POST, issues.clone(), &body).await?;
         self.check(&response)?;
         let number = response.json()["number"].as_u64().map(|number| number.to_string());
-        Ok(created(&response, &issues, number.as_deref(), self.now))
+        let page_url = response.json()["html_url"].as_str().and_then(|url| url.parse().ok());
+        Ok(created(&response, &issues, number.as_deref(), page_url, self.now))
     }
 
-    async fn close(
+    async fn update(
         &mut self,
         issues: &Url,
         closing: &Closing<'_>,
     ) -> Result<DeliveryOutcome, DeliveryOutcome> {
         let id = issue_id(issues, closing)?;
-        let body = json!({"state": "closed", "state_reason": "completed"});
+        let body = if closing.is_reopening {
+            json!({"state": "open", "state_reason": "reopened"})
+        } else {
+            json!({"state": "closed", "state_reason": "completed"})
+        };
         let response = self.call(Method::PATCH, under(issues, &[id]), &body).await?;
-        check_exists(&response, id)?;
+        check_exists(&response, id, closing.verb())?;
         self.check(&response)?;
         let body = json!({"body": Markup::Markdown.escape(&closing.note)});
         let comment = self.call(Method::POST, under(issues, &[id, "comments"]), &body).await;
-        Ok(closed(&response, id, comment.is_ok_and(|it| it.status.is_success())))
+        Ok(updated(&response, id, closing, comment.is_ok_and(|it| it.status.is_success())))
     }
 
     async fn call(

@@ -1,6 +1,8 @@
-//! Creates and closes issues with Jira's REST API v2, which both Cloud and Data Center support.
+//! Creates, closes and reopens issues with Jira's REST API v2, which Cloud and Data Center support.
 
-use super::issues::{check_exists, closed, created, issue_id, label};
+mod transitions;
+
+use super::issues::{check_exists, created, issue_id, label, updated};
 use super::{MessageText, named_or_bearer, under};
 use crate::DeliveryOutcome;
 use crate::limits::JIRA_LIST_CHARS_MAX;
@@ -15,10 +17,7 @@ use kedge_model::notification::Jira;
 use serde_json::{Value, json};
 use url::Url;
 
-/// Statuses and resolutions of completed work, best first. "Won't Do" is also in the Done category.
-const DONE_NAMES: [&str; 4] = ["Done", "Fixed", "Resolved", "Closed"];
-/// Marks transitions that abandon an issue, which can also lead to the status "Closed".
-const REJECTION_WORDS: [&str; 5] = ["reject", "won't", "cancel", "decline", "duplicate"];
+const GATEWAY_PATH: &str = "/ex/jira/";
 const SITE_SUFFIX: &str = ".atlassian.net";
 
 pub(crate) struct JiraApi<'a> {
@@ -32,7 +31,7 @@ pub(crate) struct JiraApi<'a> {
 /// Tokens with scopes use `https://api.atlassian.com/ex/jira/CLOUD_ID` instead of the site's URL.
 fn is_cloud(base: &Url) -> bool {
     base.host_str().is_some_and(|host| host.ends_with(SITE_SUFFIX))
-        || base.path().starts_with("/ex/jira/")
+        || base.path().starts_with(GATEWAY_PATH)
 }
 
 fn new_issue(
@@ -72,58 +71,6 @@ fn new_issue(
     json!({"fields": fields})
 }
 
-fn items(list: &Value) -> impl Iterator<Item = &Value> {
-    list.as_array().into_iter().flatten()
-}
-
-fn is_named(object: &Value, name: &str) -> bool {
-    object["name"].as_str().is_some_and(|own| own.eq_ignore_ascii_case(name))
-}
-
-fn is_done(status: &Value) -> bool {
-    status["statusCategory"]["key"] == "done"
-}
-
-fn is_rejection(transition: &Value) -> bool {
-    let name = transition["name"].as_str().unwrap_or_default().to_lowercase();
-    REJECTION_WORDS.iter().any(|word| name.contains(word))
-}
-
-/// Returns the request body for the transition called `name`, or else for completing the issue.
-fn close_transition(transitions: &Value, name: &str) -> Result<Value, String> {
-    let done: Vec<&Value> =
-        items(transitions).filter(|it| is_done(&it["to"]) && !is_rejection(it)).collect();
-    let to_status = |name| done.iter().copied().find(|it| is_named(&it["to"], name));
-    let chosen = match name {
-        "" => DONE_NAMES.into_iter().find_map(to_status),
-        _ => items(transitions).find(|it| is_named(it, name)),
-    };
-    let Some(chosen) = chosen else {
-        let names: Vec<&str> = items(transitions).filter_map(|it| it["name"].as_str()).collect();
-        let cause = match name {
-            "" => "no transition completes it as Done, Fixed, Resolved or Closed",
-            _ => "the configured transition is not available",
-        };
-        return Err(match line(&names.join(", "), JIRA_LIST_CHARS_MAX).as_str() {
-            "" => "no transition is available; check the Transition Issues permission".to_owned(),
-            names => format!(
-                "{cause}; close it manually, or set the endpoint's close transition \
-                 (--close-transition) to one of: {names}"
-            ),
-        });
-    };
-    let mut body = json!({"transition": {"id": chosen["id"]}});
-    let resolution = &chosen["fields"]["resolution"];
-    let allowed = &resolution["allowedValues"];
-    let preferred = DONE_NAMES.iter().find_map(|name| items(allowed).find(|it| is_named(it, name)));
-    // The first resolution may be "Won't Do", so only a configured transition uses it.
-    let first = allowed.get(0).filter(|_| resolution["required"] == true && !name.is_empty());
-    if let Some(value) = preferred.or(first) {
-        body["fields"] = json!({"resolution": {"id": value["id"]}});
-    }
-    Ok(body)
-}
-
 /// Lists every rejected field of an error response, followed by `fix`.
 fn check(response: &Response, fix: &str, now: Timestamp) -> Result<(), DeliveryOutcome> {
     if response.status.is_success() {
@@ -159,42 +106,74 @@ impl JiraApi<'_> {
         words: &MessageText,
     ) -> Result<DeliveryOutcome, DeliveryOutcome> {
         let issues = under(base, &["rest", "api", "2", "issue"]);
-        if let Some(closing) = message.closing() {
-            return in_time(base, self.close(&issues, &closing)).await;
+        if let Some(closing) = message.issue_update() {
+            return in_time(base, self.update(&issues, &closing)).await;
         }
         let body = new_issue(base, self.target, &self.options, &message.id, words);
         let response = self.call(Method::POST, issues.clone(), &body).await?;
         check(&response, "set or correct these fields in the endpoint's settings", self.now)?;
-        Ok(created(&response, &issues, response.json()["key"].as_str(), self.now))
+
+        let issue = response.json();
+        let key = issue["key"].as_str();
+        let page_url =
+            self.site(base).await.zip(key).map(|(site, key)| under(&site, &["browse", key]));
+        Ok(created(&response, &issues, key, page_url, self.now))
     }
 
-    async fn close(
+    /// Returns the address that users open. The address for tokens with scopes has no pages.
+    async fn site(&self, base: &Url) -> Option<Url> {
+        if !base.path().starts_with(GATEWAY_PATH) {
+            return Some(base.clone());
+        }
+
+        let url = under(base, &["rest", "api", "2", "serverInfo"]);
+        let response = self.call(Method::GET, url, &Value::Null).await.ok()?;
+        response.json()["baseUrl"].as_str()?.parse().ok()
+    }
+
+    async fn update(
         &self,
         issues: &Url,
         closing: &Closing<'_>,
     ) -> Result<DeliveryOutcome, DeliveryOutcome> {
         let id = issue_id(issues, closing)?;
-        let issue = self.get(under(issues, &[id]), "fields=status", id).await?;
-        if is_done(&issue.json()["fields"]["status"]) {
-            let text = format!("{}: issue {id} is already closed", issue.summary());
+        let verb = closing.verb();
+        let issue = self.get(under(issues, &[id]), "fields=status", id, verb).await?;
+        if transitions::is_done(&issue.json()["fields"]["status"]) != closing.is_reopening {
+            let state = if closing.is_reopening { "open" } else { "closed" };
+            let text = format!("{}: issue {id} is already {state}", issue.summary());
             return Ok(DeliveryOutcome::delivered(text));
         }
+
         let url = under(issues, &[id, "transitions"]);
-        let available = self.get(url.clone(), "expand=transitions.fields", id).await?.json();
-        let body = close_transition(&available["transitions"], &self.options.close_transition)
-            .map_err(|fix| DeliveryOutcome::refused(format!("cannot close issue {id}: {fix}")))?;
+        let available = self.get(url.clone(), "expand=transitions.fields", id, verb).await?.json();
+        let body = if closing.is_reopening {
+            transitions::reopen(&available["transitions"])
+        } else {
+            transitions::close(&available["transitions"], &self.options.close_transition)
+        };
+        let body = body
+            .map_err(|fix| DeliveryOutcome::refused(format!("cannot {verb} issue {id}: {fix}")))?;
+
         let response = self.call(Method::POST, url, &body).await?;
-        check(&response, &format!("close issue {id} manually"), self.now)?;
+        check(&response, &format!("{verb} issue {id} manually"), self.now)?;
+
         let body = json!({"body": Markup::Jira.escape(&closing.note)});
         let comment = self.call(Method::POST, under(issues, &[id, "comment"]), &body).await;
-        Ok(closed(&response, id, comment.is_ok_and(|it| it.status.is_success())))
+        Ok(updated(&response, id, closing, comment.is_ok_and(|it| it.status.is_success())))
     }
 
-    async fn get(&self, mut url: Url, query: &str, id: &str) -> Result<Response, DeliveryOutcome> {
+    async fn get(
+        &self,
+        mut url: Url,
+        query: &str,
+        id: &str,
+        verb: &str,
+    ) -> Result<Response, DeliveryOutcome> {
         url.set_query(Some(query));
         let response = self.call(Method::GET, url, &Value::Null).await?;
-        check_exists(&response, id)?;
-        check(&response, &format!("close issue {id} manually"), self.now)?;
+        check_exists(&response, id, verb)?;
+        check(&response, &format!("{verb} issue {id} manually"), self.now)?;
         Ok(response)
     }
 
@@ -236,36 +215,6 @@ mod tests {
             assert_eq!(body["fields"]["labels"], json!(["kedge", "kedge-msg_1"]));
             assert_eq!(body["fields"].get("priority"), None);
         }
-    }
-
-    #[test]
-    fn an_ambiguous_transition_must_be_configured() {
-        let chosen = |statuses: &[&str], name: &str| {
-            let transitions = statuses.iter().map(|it| {
-                json!({"id": it, "name": it, "to": {"name": it, "statusCategory": {"key": "done"}}})
-            });
-            close_transition(&transitions.collect(), name).map(|it| it["transition"]["id"].clone())
-        };
-        assert_eq!(chosen(&["Canceled", "Done"], "").unwrap(), "Done");
-        assert!(chosen(&["Obsolete"], "").unwrap_err().contains("--close-transition"));
-        assert_eq!(chosen(&["Done", "Shipped"], "shipped").unwrap(), "Shipped");
-        assert!(chosen(&["Canceled", "Shipped"], "").unwrap_err().ends_with("Canceled, Shipped"));
-        assert!(chosen(&[], "").unwrap_err().contains("permission"));
-    }
-
-    #[test]
-    fn an_issue_is_rejected_only_on_request() {
-        let only = |name: &str, status: &str| {
-            let to = json!({"name": status, "statusCategory": {"key": "done"}});
-            let field = json!({"required": true, "allowedValues": [{"id": 2, "name": "Won't Do"}]});
-            json!([{"id": 1, "name": name, "to": to, "fields": {"resolution": field}}])
-        };
-        for status in ["Won't Do", "Closed"] {
-            close_transition(&only("Reject", status), "").unwrap_err();
-            let body = close_transition(&only("Reject", status), "Reject").unwrap();
-            assert_eq!(body["fields"]["resolution"]["id"], 2);
-        }
-        assert_eq!(close_transition(&only("Finish", "Done"), "").unwrap().get("fields"), None);
     }
 
     #[test]

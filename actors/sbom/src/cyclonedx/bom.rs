@@ -5,7 +5,7 @@ use crate::extras::{
     Edges, Extras, HEADER_PROPERTY, Header, OwnedBinaries, PACKAGE_PROPERTY, content_digest, json,
 };
 use crate::format::CycloneDx;
-use crate::{DocumentInfo, licenses};
+use crate::{DocumentInfo, Release, licenses};
 use kedge_artifact::distro::Distro;
 use kedge_artifact::package::{Family, Package, PackageKind};
 use kedge_artifact::sbom::{Sbom, TargetKind};
@@ -198,11 +198,13 @@ fn target<'a>(sbom: &Sbom, info: &'a DocumentInfo) -> Component<'a> {
     Component {
         kind: match sbom.target.kind {
             TargetKind::Image => "container",
+            TargetKind::Directory if info.release.is_some() => "application",
             TargetKind::Directory => "file",
         },
         bom_ref: Some(TARGET_REF),
         name: &info.name,
-        version: sbom.target.manifest.or(sbom.target.config).map(|d| d.to_string()),
+        version: info.version(&sbom.target),
+        purl: info.release.as_ref().map(Release::purl),
         ..Component::default()
     }
 }

@@ -194,10 +194,15 @@ fn license_list_version() -> String {
 }
 
 fn target<'a>(sbom: &Sbom, info: &'a DocumentInfo) -> SpdxPackage<'a> {
+    let purl = |release: &crate::Release| ExternalRef {
+        reference_category: "PACKAGE-MANAGER",
+        reference_type: "purl",
+        reference_locator: release.purl().to_owned(),
+    };
     SpdxPackage {
         id: TARGET.to_owned(),
         name: &info.name,
-        version_info: sbom.target.manifest.or(sbom.target.config).map(|d| d.to_string()),
+        version_info: info.version(&sbom.target),
         supplier: None,
         download_location: NO_ASSERTION,
         files_analyzed: false,
@@ -209,9 +214,10 @@ fn target<'a>(sbom: &Sbom, info: &'a DocumentInfo) -> SpdxPackage<'a> {
         copyright_text: NO_ASSERTION,
         primary_package_purpose: Some(match sbom.target.kind {
             TargetKind::Image => "CONTAINER",
+            TargetKind::Directory if info.release.is_some() => "APPLICATION",
             TargetKind::Directory => "FILE",
         }),
-        external_refs: Vec::new(),
+        external_refs: info.release.iter().map(purl).collect(),
         annotations: Vec::new(),
     }
 }

@@ -289,13 +289,17 @@ impl<'a> Graph<'a> {
     fn target(&self) -> Object<'a> {
         let purpose = match self.sbom.target.kind {
             TargetKind::Image => "container",
+            TargetKind::Directory if self.info.release.is_some() => "application",
             TargetKind::Directory => "file",
         };
         let name = self.info.name.as_str().into();
         let mut target =
             Object::from([("name", name), ("software_primaryPurpose", purpose.into())]);
-        if let Some(digest) = self.sbom.target.manifest.or(self.sbom.target.config) {
-            target.insert("software_packageVersion", digest.to_string().into());
+        if let Some(version) = self.info.version(&self.sbom.target) {
+            target.insert("software_packageVersion", version.into());
+        }
+        if let Some(release) = &self.info.release {
+            target.insert("software_packageUrl", release.purl().into());
         }
         target
     }

@@ -218,7 +218,7 @@ fn source<'a>(target: &'a Target, info: &'a DocumentInfo, id: String) -> Source<
     Source {
         id,
         name: &info.name,
-        version: text(target.manifest.or(target.config)),
+        version: info.version(target).unwrap_or_default(),
         kind: match target.kind {
             TargetKind::Image => "image",
             TargetKind::Directory => "directory",

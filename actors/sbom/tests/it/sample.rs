@@ -17,7 +17,7 @@ pub(crate) fn info() -> DocumentInfo {
     DocumentInfo {
         name: "registry.example.org/app:1".to_owned(),
         created: Some("2024-01-02T03:04:05Z".parse().unwrap()),
-        digest: None,
+        ..DocumentInfo::default()
     }
 }
 

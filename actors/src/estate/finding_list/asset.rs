@@ -53,7 +53,7 @@ pub struct Asset {
     pub(super) repositories: Vec<String>,
     pub(super) annotations: Vec<(String, String)>,
     pub added_at: Timestamp,
-    pub(super) platform: Platform,
+    pub(in crate::estate) platform: Platform,
     /// Number of tags that point to the image now.
     tag_count: usize,
     /// The former tags under which the image still runs.
@@ -66,15 +66,18 @@ pub struct Asset {
     pub is_outdated: bool,
     /// The error of a failed analysis.
     pub(super) failure: Option<String>,
-    /// Whether a tag points to the image, or this is a current version of the source or SBOM.
+    /// Whether a tag points to the image and it is not superseded, or this is a current version of the
+    /// source or SBOM.
     pub is_latest: bool,
+    /// Whether a tag points to the image, but newer builds have replaced it.
+    pub is_superseded: bool,
     /// The verdicts of the active policy, sorted by name. Some may be under names that the asset
     /// only runs with.
     pub(crate) verdicts: Vec<StoredVerdict>,
     /// The position of [`Self::verdict`] among them.
     verdict_index: Option<usize>,
     pub(crate) analysis_key: u64,
-    pub(super) has_unread_files: bool,
+    pub(in crate::estate) has_unread_files: bool,
     pub(super) inputs: AssetInputs,
 }
 
@@ -129,7 +132,8 @@ impl Asset {
             distro: facts.distro.clone(),
             is_outdated: image.result.as_ref().is_some_and(is_outdated),
             failure: (image.analysis == AnalysisState::Failed).then(|| failure.to_owned()),
-            is_latest: facts.is_current(),
+            is_latest: facts.is_current() && !facts.is_superseded,
+            is_superseded: facts.is_current() && facts.is_superseded,
             analysis_key: facts
                 .content
                 .map_or(0, |content| analysis_key(image, content, facts.is_looked_up)),
@@ -171,6 +175,7 @@ impl Asset {
             is_outdated: false,
             failure: None,
             is_latest: false,
+            is_superseded: false,
             verdicts: Vec::new(),
             verdict_index: None,
             analysis_key: 0,
@@ -209,6 +214,20 @@ impl Asset {
     #[must_use]
     pub fn is_image(&self) -> bool {
         self.kind == AssetKind::Image
+    }
+
+    #[must_use]
+    pub const fn is_analyzed(&self) -> bool {
+        self.inputs.content.is_some()
+    }
+
+    /// Returns the repository of [`Self::name`], or the name of an uploaded SBOM.
+    #[must_use]
+    pub fn repository(&self) -> &str {
+        match self.repositories.as_slice() {
+            [only] => only,
+            _ => repository_part(self.name()),
+        }
     }
 
     /// Returns the worst stored verdict under the asset's own names.
@@ -261,6 +280,21 @@ impl Asset {
     /// Returns a copy that is in only one of its repositories.
     pub(super) fn only_in(&self, repository: &str) -> Self {
         Self { repositories: vec![repository.to_owned()], ..self.clone() }
+    }
+
+    /// Returns the distinct repositories by their claim to the asset: first those of its current names,
+    /// oldest first, and then those of its former names.
+    pub(super) fn repositories_by_claim(&self) -> Vec<&str> {
+        let Names { current, former, running } = self.names();
+        let names = running.iter().chain(current.iter().rev()).chain(former.iter().rev());
+
+        let mut repositories = Vec::new();
+        for repository in names.map(|name| repository_part(name)) {
+            if !repositories.contains(&repository) {
+                repositories.push(repository);
+            }
+        }
+        repositories
     }
 
     /// Returns the image's digest, or the UUID of the source or SBOM.

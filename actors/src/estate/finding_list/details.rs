@@ -7,6 +7,7 @@ use crate::images::results::Lineage;
 use crate::limits::{INDEX_RETRY, LABEL_BYTES_MAX, LABELS_MAX};
 use kedge_artifact::digest::Digest;
 use kedge_artifact::text::wildcard;
+use kedge_artifact::time::Timestamp;
 use kedge_estate::Numbers;
 use kedge_layers::lineage::chain_ids;
 use std::collections::{BTreeMap, HashMap, HashSet};
@@ -31,6 +32,7 @@ struct ImageDetails {
     /// The first bytes of the chain ID of each layer, lowest first.
     chain: Box<[u64]>,
     declared_base: Option<Digest>,
+    built_at: Option<Timestamp>,
 }
 
 #[derive(Default)]
@@ -90,6 +92,7 @@ impl Details {
             labels: labels.collect(),
             chain: chain_ids(&lineage.layers).iter().map(prefix).collect(),
             declared_base: lineage.base.and_then(|base| base.digest),
+            built_at: lineage.built_at,
         };
         self.images.insert(digest, details);
     }
@@ -100,6 +103,10 @@ impl Details {
             self.texts.insert(Arc::clone(&text));
             text
         })
+    }
+
+    pub(super) fn built_at(&self, asset: &Asset) -> Option<Timestamp> {
+        self.images.get(&asset.digest)?.built_at
     }
 
     /// Returns false if the labels of an analyzed image are not known.

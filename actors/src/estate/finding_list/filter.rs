@@ -33,6 +33,8 @@ pub struct AssetFilter {
     /// An image label or annotation, as `KEY` or `KEY=VALUE`.
     pub label: Option<String>,
     pub include_older: bool,
+    /// Selects the superseded builds instead of the current assets.
+    pub only_superseded: bool,
     /// Excludes sources and SBOMs, for a caller who may not list them.
     pub images_only: bool,
     pub kind: Option<AssetKind>,
@@ -146,6 +148,7 @@ impl AssetFilter {
         };
         let mut assets = match self.ids.is_empty() {
             false => self.ids.iter().map(with_id).fold(Numbers::new(), |all, set| all | set),
+            true if self.only_superseded => &sets.superseded - &running,
             true if self.include_older => table.all(),
             true => &sets.latest | &running,
         };

@@ -15,7 +15,8 @@
 //! Triage adds to the table without matching: `overlay` has the decisions, `teams` the team of each
 //! asset, `dates` the first-seen times, and `details` the labels and base images. `candidates`
 //! combines them for a `query`, `bases` sums them by base image, and `reader` by asset. See
-//! `docs/decisions/033-triage.md`.
+//! `docs/decisions/033-triage.md`. `waivers` and `indirect` count what each waiver hides, `tickets`
+//! what remains of each ticket, and `ledger` how the findings change over time.
 
 mod adjuster;
 mod asset;
@@ -32,7 +33,9 @@ mod feed_update;
 mod filter;
 mod from_index;
 mod group;
+mod indirect;
 mod inputs;
+mod ledger;
 mod loader;
 mod overlay;
 mod paths;
@@ -48,11 +51,13 @@ mod snapshot;
 mod stored;
 mod table;
 mod teams;
+mod tickets;
 mod titles;
 mod triage;
 mod update;
 mod upgrades;
 mod visibility;
+mod waivers;
 
 pub(crate) use asset::current_sources;
 pub use asset::{Asset, AssetKind};
@@ -64,7 +69,9 @@ pub use dates::FirstSeen;
 pub use details::Origin;
 pub use filter::{AssetFilter, FindingFilter};
 pub use group::RowDates;
+pub use ledger::Movements;
 pub use query::{FindingQuery, FindingRows, Grouping, RowOrder};
+pub(super) use reader::DatedImage;
 pub use reader::{AssetReader, AssetRisk, AssetState, Progress};
 pub use record::{Match, Record, State};
 pub use row::FindingRow;
@@ -72,6 +79,8 @@ pub use selection::{FindingTotals, Proposal};
 pub use sightings::{FindingSet, Novelty, SightingChanges};
 pub use snapshot::{AssetSnapshot, FingerprintRules};
 pub use teams::{Namespace, Namespaces, TeamReport};
+pub use tickets::TicketFindings;
+pub use waivers::{ChangedRisk, Hidden};
 
 use super::{Estate, off_thread};
 use crate::runtime::fault::Fault;

@@ -12,6 +12,7 @@ use super::snapshot::{AssetSnapshot, FingerprintRules};
 use crate::estate::{Estate, StoredVerdict, off_thread};
 use crate::runtime::fault::Fault;
 use kedge_artifact::advisory::AdvisorySource as _;
+use kedge_artifact::time::Timestamp;
 use kedge_estate::Numbers;
 use kedge_model::tokens::AccountName;
 use kedge_policy::Outcome;
@@ -80,6 +81,11 @@ impl AssetRisk {
     }
 }
 
+pub(in crate::estate) struct DatedImage {
+    pub(in crate::estate) asset: Arc<Asset>,
+    pub(in crate::estate) built_at: Option<Timestamp>,
+}
+
 /// A consistent view of the assets that a filter selects.
 pub struct AssetReader<'a> {
     cache: &'a Cache,
@@ -91,6 +97,29 @@ pub struct AssetReader<'a> {
 }
 
 impl Estate {
+    /// Returns the analyzed images that a tag points to, or `None` while the node is still reading
+    /// them. Matches nothing.
+    pub(in crate::estate) async fn dated_images(
+        &self,
+        account: &AccountName,
+    ) -> Result<Option<Vec<DatedImage>>, Fault> {
+        let among = Some(HashSet::new());
+        let filter = AssetFilter { among, needs_details: true, ..AssetFilter::default() };
+        let until = self.indexer.prepare_query(Some(account)).await?;
+        let (cache, _) = self.updated(account, &filter, until).await?;
+        if !cache.details.missing.is_empty() {
+            return Ok(None);
+        }
+
+        let sets = &cache.table.sets;
+        let tagged = (&sets.latest | &sets.superseded) & &sets.images & &sets.analyzed;
+        let dated = |number: u32| {
+            let asset = Arc::clone(cache.table.asset(number));
+            DatedImage { built_at: cache.details.built_at(&asset), asset }
+        };
+        Ok(Some(tagged.iter().map(dated).collect()))
+    }
+
     /// Calls `read` on a blocking thread. Waits briefly for assets that are not matched yet.
     pub async fn read_assets<R: Send + 'static>(
         &self,

@@ -86,6 +86,14 @@ pub(super) struct Adjustment {
     reason: String,
     /// The status of a statement that leaves the finding open.
     statement: Option<Status>,
+    source: Option<Source>,
+}
+
+/// Identifies the statement that closes a finding.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(super) struct Source {
+    pub(super) document: String,
+    pub(super) at: Option<Timestamp>,
 }
 
 /// A match, shared by the assets in which it has the same state. The derived order breaks ties in
@@ -97,6 +105,7 @@ pub struct Record {
     /// Why the finding is not open.
     pub reason: String,
     statement: Option<Status>,
+    pub(super) source: Option<Source>,
     pub(super) epss: Option<u32>,
     epss_percentages: Option<[u8; 2]>,
     /// Risk score, multiplied by 10.
@@ -138,9 +147,13 @@ impl Adjustment {
     pub(super) fn new(remark: Option<&Remark>, suppression: Option<(&str, &str)>) -> Self {
         let Some((rule, reason)) = suppression else {
             let statement = remark.map(|remark| remark.status);
-            return Self { state: State::Open, reason: String::new(), statement };
+            return Self { state: State::Open, reason: String::new(), statement, source: None };
         };
-        Self { state: State::of_rule(rule), reason: reason.to_owned(), statement: None }
+
+        let state = State::of_rule(rule);
+        let closing = remark.filter(|_| state != State::Suppressed);
+        let source = closing.map(|it| Source { document: it.document.clone(), at: it.at });
+        Self { state, reason: reason.to_owned(), statement: None, source }
     }
 
     pub(super) fn of((finding, suppressed): Stated<'_>) -> Self {
@@ -163,12 +176,13 @@ impl Record {
             has_fix: matched.is_fixable(),
         });
 
-        let Adjustment { state, reason, statement } = adjustment;
+        let Adjustment { state, reason, statement, source } = adjustment;
         Self {
             matched,
             state,
             reason,
             statement,
+            source,
             epss: epss.map(|epss| (epss.score * EPSS_SCALE).round() as u32),
             epss_percentages: epss.map(|epss| epss.percentages()),
             risk: (risk.score * 10.0).round() as u32,
@@ -176,7 +190,12 @@ impl Record {
     }
 
     pub(super) fn adjustment(&self) -> Adjustment {
-        Adjustment { state: self.state, reason: self.reason.clone(), statement: self.statement }
+        Adjustment {
+            state: self.state,
+            reason: self.reason.clone(),
+            statement: self.statement,
+            source: self.source.clone(),
+        }
     }
 
     pub(super) fn rule_input(&self) -> RuleInput {

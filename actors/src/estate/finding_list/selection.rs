@@ -2,6 +2,7 @@
 
 use super::cache::Cache;
 use super::candidates::{Candidate, Selector};
+use super::counts::Tally;
 use super::details::prefix;
 use super::filter::{AssetFilter, FindingFilter};
 use super::overlay::{Reach, Resolved};
@@ -30,6 +31,13 @@ pub struct FindingTotals {
     pub container_count: u64,
     /// Number of assets whose current verdict is `stop`.
     pub blocked_count: u64,
+    pub tally: Tally,
+    /// Number of known exploited or malicious findings, and their vulnerabilities.
+    pub attacked_count: u64,
+    pub attacked: BTreeSet<String>,
+    /// Number of findings in running assets.
+    pub running_finding_count: u64,
+    pub repositories: BTreeSet<String>,
 }
 
 impl FindingTotals {
@@ -44,14 +52,25 @@ impl FindingTotals {
         parts: impl Iterator<Item = (&'a Candidate<'a>, Numbers)>,
     ) -> Self {
         let (mut totals, mut all) = (Self::default(), Numbers::new());
-        for (Candidate { entry, .. }, assets) in parts.filter(|(_, assets)| !assets.is_empty()) {
+        let running: Numbers = containers.keys().filter_map(|it| cache.table.number(it)).collect();
+        for (Candidate { entry, state, .. }, assets) in
+            parts.filter(|(_, assets)| !assets.is_empty())
+        {
             let (count, hash) = totals.vulnerabilities.entry(entry.record.id.clone()).or_default();
             let package = prefix(&Digest::of(entry.record.upgrade_key().as_bytes())) | 1;
-            *count += entry.count_in(&assets);
+            let finding_count = entry.count_in(&assets);
+            *count += finding_count;
             // A sum does not depend on the order of entries or assets, which differs between nodes.
             for number in &assets {
                 let asset = prefix(&cache.table.asset(number).digest);
                 *hash = hash.wrapping_add(asset.wrapping_mul(package));
+            }
+
+            totals.tally.add(&entry.record, *state, finding_count, true);
+            totals.running_finding_count += entry.count_in(&(&assets & &running));
+            if entry.record.is_attacked() {
+                totals.attacked_count += finding_count;
+                totals.attacked.insert(entry.record.id.clone());
             }
             all |= assets;
         }
@@ -61,6 +80,7 @@ impl FindingTotals {
             let count = containers.get(&asset.digest).copied().unwrap_or(0);
             totals.running_count += u64::from(count > 0);
             totals.container_count += count;
+            totals.repositories.extend(asset.waiver_repositories().iter().cloned());
             totals.blocked_count +=
                 u64::from(asset.verdict().is_some_and(|it| it.action == Action::Stop));
         }
@@ -120,7 +140,11 @@ pub(super) fn propose(selector: &Selector<'_>, scope: Scope, closes_findings: bo
         (it, sets.fold(Numbers::new(), |all, set| all | (it.assets() & set)))
     });
     let closed_count = all - selected.finding_count();
-    let covered = FindingTotals::new(cache, containers, covered);
+    let mut covered = FindingTotals::new(cache, containers, covered);
+    if matches!(scope, Scope::Repository | Scope::Team) {
+        covered.repositories = coverage.places.iter().cloned().collect();
+    }
+
     let (added_repositories, omitted_repositories) = places.other_repositories();
     Proposal {
         coverage,

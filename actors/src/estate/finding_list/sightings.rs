@@ -17,6 +17,9 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 pub struct Novelty {
     /// It is new, has returned, became more severe, or became known to be exploited.
     pub is_new_or_worse: bool,
+    /// These two are set only for a finding that was recorded before.
+    pub has_higher_severity: bool,
+    pub has_become_exploited: bool,
     pub has_new_fix: bool,
     pub has_started_running: bool,
 }
@@ -196,10 +199,12 @@ fn reconcile(name: &str, repository: Repository, clock: Clock, changes: &mut Sig
             continue;
         };
         let (before, after) = (old.urgency, old.urgency.or(urgency));
+        let has_higher_severity = after.severity != before.severity;
+        let has_become_exploited = after.is_exploited != before.is_exploited;
         let novelty = Novelty {
-            is_new_or_worse: old.gone_at.is_some()
-                || after.severity != before.severity
-                || after.is_exploited != before.is_exploited,
+            is_new_or_worse: old.gone_at.is_some() || has_higher_severity || has_become_exploited,
+            has_higher_severity,
+            has_become_exploited,
             has_new_fix: after.is_fixable != before.is_fixable,
             has_started_running: after.is_running != before.is_running,
         };

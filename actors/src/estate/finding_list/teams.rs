@@ -90,7 +90,7 @@ impl Teams {
         let size = changed.max().map_or(0, |highest| highest as usize + 1);
         self.assigned.resize(size.max(self.assigned.len()), None);
         for number in changed & table.all() {
-            let (team, rule) = self.first_match(table.asset(number), details).unzip();
+            let (team, rule) = self.owner(table.asset(number), details).unzip();
             let name = Arc::from(team.as_deref().unwrap_or(NO_TEAM));
             let set = self.sets.entry(name);
             self.assigned[number as usize] = Some((Arc::clone(set.key()), rule));
@@ -113,6 +113,19 @@ impl Teams {
     ) -> String {
         let team = self.first_match(&asset.only_in(repository), details);
         team.map_or_else(|| NO_TEAM.to_owned(), |(team, _)| team)
+    }
+
+    /// An image stays with the team of its first repository, so that a copy does not move it.
+    fn owner(&self, asset: &Asset, details: &Details) -> Option<(String, usize)> {
+        if asset.repositories.len() < 2 || self.rules.is_empty() {
+            return self.first_match(asset, details);
+        }
+
+        // Unread labels may be the reason why the first repository has no team.
+        let repositories = asset.repositories_by_claim().into_iter();
+        let is_known = !self.needs_labels() || details.has_labels_of(asset);
+        let mut candidates = repositories.take(if is_known { usize::MAX } else { 1 });
+        candidates.find_map(|repository| self.first_match(&asset.only_in(repository), details))
     }
 
     fn first_match(&self, asset: &Asset, details: &Details) -> Option<(String, usize)> {

@@ -14,6 +14,7 @@ use kedge_artifact::time::Timestamp;
 use kedge_feeds::dataset::Dataset;
 use kedge_model::image::Image;
 use kedge_model::tokens::AccountName;
+use kedge_state::build::supersession;
 use kedge_state::clock::is_future;
 use kedge_state::{account, image, listing};
 use kedge_storage::kv::View;
@@ -113,6 +114,9 @@ impl RefreshImages {
                     let last = images.last().map(|it| (it.account.clone(), it.digest));
                     images.retain(|it| it.analyzed_at.is_none_or(is_older));
                     images.retain(|it| update.may_affect(view, it));
+                    images.retain(|it| {
+                        !matches!(supersession(view, &it.account, &it.digest), Ok(Some(_)))
+                    });
                     listing::with_current_tags(view, images).map(|listed| (listed, last))
                 }))
             };

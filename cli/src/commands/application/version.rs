@@ -17,6 +17,7 @@ use kedge_api::kedge::applications::{
     ComposeVersion, CompositionRequest, GetVersionComposition, GetVersionFindings,
     VersionComposition,
 };
+use kedge_api::kedge::builds::{PutVersionSupport, VersionSupport};
 use kedge_client::Client;
 
 /// Manage the versions of an application
@@ -40,6 +41,15 @@ pub(crate) enum VersionCommand {
         /// New name
         #[arg(long, value_name = "NAME")]
         name: String,
+    },
+    /// Mark a version as supported, so that its images stay current; new versions are supported
+    Support {
+        /// Application and version, by name or ID
+        #[arg(value_name = "APPLICATION@VERSION")]
+        names: Names,
+        /// End the support instead, so that newer builds can supersede the images
+        #[arg(long)]
+        end: bool,
     },
     /// List a version's vulnerabilities with the affected packages
     Vuln {
@@ -129,6 +139,9 @@ pub(super) async fn versions(
             let rows = client.call(GetApplicationVersions { application_id: application }).await?;
             return output.list(session.out, "ApplicationVersionList", &rows, &COLUMNS);
         }
+        VersionCommand::Support { names, end } => {
+            return support(session, client, names, !end).await;
+        }
         VersionCommand::Vuln { selected, will_not_fix } => {
             return vulnerabilities(session, client, selected, will_not_fix).await;
         }
@@ -138,6 +151,24 @@ pub(super) async fn versions(
         }
     };
     output.row(session.out, "ApplicationVersionList", &version, &COLUMNS)
+}
+
+async fn support(
+    session: &Session,
+    client: &Client,
+    Names { application, version }: Names,
+    supported: bool,
+) -> Result<(), Failure> {
+    let operation = PutVersionSupport {
+        application_id: application.clone(),
+        application_version_id: version.clone(),
+        body: VersionSupport { supported },
+    };
+    client.call(operation).await?;
+
+    let state = if supported { "supported" } else { "no longer supported" };
+    session.ui.note(&format!("{application} {version} is {state}"));
+    Ok(())
 }
 
 async fn vulnerabilities(

@@ -175,6 +175,14 @@ pub(super) async fn decide(session: &Session, draft: Draft) -> Result<(), Failur
     if action == DecisionAction::Accept && expires.0.is_none() {
         session.ui.note("the acceptance never expires; to set an expiry, pass --expires 30d");
     }
+    let is_waiver = matches!(action, DecisionAction::Accept | DecisionAction::NotAffected);
+    if is_waiver && preview.exploited_count > 0 {
+        let findings =
+            text::count_u64(preview.exploited_count, "known exploited or malicious finding");
+        session.ui.warn(&format!(
+            "this covers {findings}; to omit exploited ones, add --exploited=false"
+        ));
+    }
     warn(session, &preview.warnings);
     if dry_run {
         return Ok(());
@@ -207,12 +215,41 @@ fn preview_facts(
 ) -> Vec<(&'static str, Cell)> {
     let mut facts = vec![("selected", counts(&preview.selected).into())];
     facts.extend(summary_facts(&preview.covered));
+    facts.extend(risk_facts(preview));
     facts.extend([
         ("scope", scope.as_str().into()),
         ("expires", expires.0.as_deref().unwrap_or("never").into()),
         ("approval", if preview.needs_approval { "required from another user" } else { "" }.into()),
     ]);
     facts
+}
+
+fn risk_facts(preview: &DecisionPreview) -> [(&'static str, Cell); 4] {
+    let counts = preview.findings;
+    let severities = [
+        (counts.critical, "critical"),
+        (counts.high, "high"),
+        (counts.medium, "medium"),
+        (counts.low, "low"),
+        (counts.negligible, "negligible"),
+        (counts.unknown, "unrated"),
+    ];
+    let severities = severities.into_iter().filter(|(count, _)| *count > 0);
+    let severities: Vec<String> = severities.map(|(it, name)| format!("{it} {name}")).collect();
+
+    let exploited = match preview.exploited_count {
+        0 => String::new(),
+        count => format!("{count}: {}", preview.exploited_vulnerabilities.join(", ")),
+    };
+    let running = preview.running_finding_count.filter(|count| *count > 0);
+    let running = running.map(|count| text::count_u64(count, "finding")).unwrap_or_default();
+    let repositories = decision::names(&preview.repositories, preview.repository_count, usize::MAX);
+    [
+        ("severities", severities.join(", ").into()),
+        ("exploited", Cell::toned(exploited, Tone::Bad)),
+        ("running", running.into()),
+        ("repositories", repositories),
+    ]
 }
 
 fn question(action: DecisionAction, detail: &str, preview: &DecisionPreview) -> String {

@@ -25,6 +25,7 @@ pub(super) fn of(group: FindingGrouping) -> Vec<Column<FindingRow>> {
             wide("ORIGIN", |row| row.origin.as_str().into()),
             wide("DECISION", |row| row.decision.map_or_else(|| "".into(), count)),
             wide("TICKET", |row| row.ticket.map_or_else(|| "".into(), count)),
+            wide("ISSUE", |row| row.ticket_issue.as_ref().map_or("", |it| &it.key).into()),
         ]);
     }
     if group == FindingGrouping::Upgrade {

@@ -141,6 +141,9 @@ struct FindingFilters {
     /// Select only findings that this active decision covers; add --state all for closed findings
     #[arg(long, value_name = "ID")]
     decision: Option<u64>,
+    /// Select only findings that this waiver hides, as shown by 'waiver list'
+    #[arg(long, value_name = "ID", value_parser = not_blank)]
+    waiver: Option<String>,
 }
 
 #[derive(Debug, Args)]
@@ -176,8 +179,9 @@ pub(crate) struct AssetFilters {
     /// Filter by kind of asset
     #[arg(long, value_name = "KIND", value_parser = choice::<AssetKind>(&["image", "source", "sbom"]))]
     kind: Option<AssetKind>,
-    /// Select current assets, or include older digests and versions (default: current)
-    #[arg(long, value_name = "SCOPE", value_parser = choice::<AssetScope>(&["current", "all"]))]
+    /// Select current assets, all with older digests and versions, or only superseded builds
+    /// (default: current)
+    #[arg(long, value_name = "SCOPE", value_parser = choice::<AssetScope>(&["current", "all", "superseded"]))]
     assets: Option<AssetScope>,
     #[arg(skip)]
     is_for_decision: bool,
@@ -282,6 +286,7 @@ fn query(findings: FindingFilters, assets: AssetFilters) -> ListFindingsQuery {
         overdue: findings.overdue,
         assignee: findings.assignee,
         decision: findings.decision,
+        waiver: findings.waiver,
         team: assets.team,
         label: assets.label,
         application: assets.application,

@@ -7,6 +7,7 @@ use crate::output::table::Cell;
 use crate::text;
 use clap::{ArgAction, Args};
 use kedge_api::kedge::triage::{GetTriageSettings, PutTriageSettings, TargetDays, TriageSettings};
+use kedge_api::kedge::waivers::EndVexExemption;
 
 #[derive(Debug, Args)]
 pub(crate) struct SettingsArgs {
@@ -28,6 +29,9 @@ pub(crate) struct SettingsArgs {
     /// Require a second user's approval to close findings; =false disables approval
     #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true", require_equals = true, action = ArgAction::Set)]
     require_approval: Option<bool>,
+    /// Require approval for uploaded VEX documents too; this cannot be undone
+    #[arg(long)]
+    end_vex_exemption: bool,
     #[command(flatten)]
     output: ListOutput,
 }
@@ -63,6 +67,12 @@ pub(super) async fn run(session: &Session, args: &SettingsArgs) -> Result<(), Fa
         settings = client.call(PutTriageSettings { body }).await?;
         session.ui.note("updated the triage settings");
     }
+    if args.end_vex_exemption {
+        session.confirm("require approval for uploaded VEX documents?")?;
+        client.send(EndVexExemption {}).await?;
+        session.ui.note("uploaded VEX documents are no longer exempt from approval");
+    }
+
     let target = |days: Option<u32>| -> Cell {
         days.map_or_else(|| "no target".to_owned(), |days| text::count_u64(days.into(), "day"))
             .into()

@@ -9,9 +9,14 @@ use kedge_api::kedge::finding_list::{
 use kedge_api::kedge::teams::NO_TEAM;
 
 pub(super) fn report(ui: Ui, query: &ListFindingsQuery, page: &FindingPage) {
+    // The filter by waiver selects findings in any state.
+    let all_states = [ALL_STATES.to_owned()];
+    let is_any_state = query.waiver.is_some() && query.state.is_empty();
+    let states = if is_any_state { &all_states[..] } else { &query.state };
+
     match query.vulnerability.as_deref().filter(|_| page.vulnerability_known == Some(false)) {
         Some(ids) if ids.contains(',') => {
-            ui.note(&totals(&query.state, page));
+            ui.note(&totals(states, page));
             ui.warn(&format!(
                 "at least one of {ids} is in no feed, so no asset was checked for it; check each ID"
             ));
@@ -19,7 +24,11 @@ pub(super) fn report(ui: Ui, query: &ListFindingsQuery, page: &FindingPage) {
         Some(id) if page.rows.is_empty() => ui.warn(&format!(
             "no feed has a record of {id}, so no asset was checked for it; check the ID"
         )),
-        Some(_) | None => ui.note(&totals(&query.state, page)),
+        Some(_) | None => ui.note(&totals(states, page)),
+    }
+    if page.superseded_count > 0 {
+        let builds = text::count_u64(page.superseded_count, "superseded build");
+        ui.note(&format!("Also found in {builds} (use --assets superseded)"));
     }
     if page.next_offset.is_some() {
         let (shown, all) = (page.rows.len(), page.row_count);

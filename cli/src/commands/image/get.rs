@@ -1,6 +1,6 @@
 //! `image get`.
 
-use super::{ImageName, find_named, list, parse, running, show_details, signatures, tag};
+use super::{ImageName, find_named, list, parse, pin, running, show_details, signatures, tag};
 use crate::Session;
 use crate::exit::Failure;
 use crate::output::list::ListOutput;
@@ -41,9 +41,11 @@ pub(super) async fn run(session: &Session, args: GetArgs) -> Result<(), Failure>
         }
     }
     let running = running(&client, &image.image_digest.to_string()).await;
-    let signatures = match args.output.has_table() && !crate::anchorectl::is_invoked() {
-        true => signatures::load_facts(&client, image.image_digest.to_string()).await,
-        false => Vec::new(),
-    };
-    show_details(session, &args.output, &image, running, signatures)
+    let mut details = Vec::new();
+    if args.output.has_table() && !crate::anchorectl::is_invoked() {
+        let digest = image.image_digest.to_string();
+        details.extend(pin::load_fact(&client, digest.clone()).await);
+        details.extend(signatures::load_facts(&client, digest).await);
+    }
+    show_details(session, &args.output, &image, running, details)
 }

@@ -5,6 +5,7 @@ use crate::Session;
 use crate::commands::classifiers::ClassifierFlags;
 use crate::commands::scan::registry::RegistryFlags;
 use crate::commands::scan::target::{self, Content, Platforms, ResolvedTarget, TargetFlags};
+use crate::commands::waiver::warn_if_pending;
 use crate::exit::Failure;
 use crate::input;
 use crate::parts::Parts;
@@ -130,6 +131,7 @@ async fn upload(
     let upload = Request::new(ImportImage {}).with_body(&media_type, bytes);
     let image: AnchoreImage = client.json(&client.fetch(upload).await?.bytes)?;
     stage.done("Sent", &image.image_digest.to_string());
+    warn_if_pending(session.ui, image.kedge_pending_approval.as_deref());
     Ok(image)
 }
 

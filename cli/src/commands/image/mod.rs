@@ -15,6 +15,7 @@ pub(super) mod import;
 mod list;
 pub(crate) mod names;
 mod one_time_scan;
+mod pin;
 mod report;
 mod short_name;
 mod signatures;
@@ -85,6 +86,10 @@ pub(crate) enum ImageCommand {
     /// Manage an image's STIG results
     #[command(subcommand)]
     Stig(stig::StigCommand),
+    /// Keep an image current when newer builds arrive
+    Pin(pin::PinArgs),
+    /// Let newer builds supersede an image again
+    Unpin(pin::UnpinArgs),
     /// Delete images and their analysis results
     Delete(DeleteArgs),
     /// Analyze an image locally and evaluate it on the node, without adding it
@@ -123,6 +128,8 @@ pub(crate) async fn run(session: &Session, command: ImageCommand) -> Result<Exit
         ImageCommand::Changes(args) => changes::run(session, args).await,
         ImageCommand::Signatures(args) => signatures::run(session, args).await,
         ImageCommand::Stig(command) => stig::run(session, command).await,
+        ImageCommand::Pin(args) => pin::pin(session, args).await.map(|()| Exit::Ok),
+        ImageCommand::Unpin(args) => pin::unpin(session, args).await.map(|()| Exit::Ok),
         ImageCommand::Delete(args) => delete(session, args).await,
     }
 }
@@ -377,7 +384,7 @@ fn show_details(
     output: &ListOutput,
     image: &AnchoreImage,
     running: String,
-    signatures: Vec<(&str, Cell)>,
+    details: Vec<(&str, Cell)>,
 ) -> Result<(), Failure> {
     let tags: Vec<&str> = image.image_detail.iter().map(|d| d.full_tag.as_str()).collect();
     let metadata = image.image_content.as_ref().map(|content| content.metadata.clone());
@@ -405,7 +412,7 @@ fn show_details(
     if output.is_anchorectl_text() {
         session.out.print(anchorectl_text(image).as_bytes())?;
     } else {
-        output.object(session.out, "Image", image, [facts, signatures].concat())?;
+        output.object(session.out, "Image", image, [facts, details].concat())?;
     }
     warn_if_outdated(session, std::slice::from_ref(image));
     Ok(())

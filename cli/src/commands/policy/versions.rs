@@ -41,7 +41,7 @@ pub(crate) async fn history(session: &Session, args: &HistoryArgs) -> Result<(),
     args.output.list(session.out, "PolicyVersions", &list.versions, &columns)
 }
 
-async fn list(session: &Session, id: &str) -> Result<PolicyVersionList, Failure> {
+pub(super) async fn list(session: &Session, id: &str) -> Result<PolicyVersionList, Failure> {
     Ok(session.client()?.call(ListPolicyVersions { policy_id: id.to_owned() }).await?)
 }
 

@@ -10,6 +10,7 @@ use crate::output::table::Cell;
 use crate::text;
 use clap::{Args, Subcommand};
 use kedge_api::kedge::reports::{ReportRun, RunState};
+use kedge_api::kedge::summary::FindingChanges;
 use kedge_api::kedge::weekly_report::{
     DeleteWeeklyEmail, GetWeeklyEmail, GetWeeklyReport, GetWeeklyReportPdf, LinkedCount,
     PutWeeklyEmail, SendWeeklyEmail, WeeklyEmail, WeeklyEmailRequest, WeeklyItem, WeeklyReport,
@@ -98,6 +99,11 @@ fn known(findings: &LinkedCount) -> String {
     findings.count.map_or_else(|| "unknown".to_owned(), |count| count.to_string())
 }
 
+fn describe_changes(changes: &FindingChanges) -> String {
+    let causes = changes.causes().into_iter().map(|(cause, count)| format!(", {count} {cause}"));
+    format!("{} new{} ({:+})", changes.opened, causes.collect::<String>(), changes.net())
+}
+
 fn facts(report: &WeeklyReport) -> Vec<(String, String)> {
     let mut facts = vec![
         ("Report".to_owned(), format!("account {}, {}", report.account, report.period)),
@@ -110,7 +116,8 @@ fn facts(report: &WeeklyReport) -> Vec<(String, String)> {
     }
     for it in &report.teams {
         let (overdue, severe, new) = (known(&it.overdue), known(&it.severe), known(&it.new));
-        let text = format!("{overdue} overdue, {severe} critical and high, {new} new");
+        let changes = it.changes.as_ref().map_or_else(|| format!("{new} new"), describe_changes);
+        let text = format!("{overdue} overdue, {severe} critical and high, {changes}");
         facts.push((format!("Team {}", it.name), text));
     }
     let item = |it: &WeeklyItem| {

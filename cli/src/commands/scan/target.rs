@@ -255,7 +255,7 @@ pub(crate) async fn open(
     let kind = if analysis.config.is_some() { "image" } else { "directory" };
     Ok(Content {
         tag: tag_inside(&spec).await,
-        info: DocumentInfo { name: name.clone(), created, digest: None },
+        info: DocumentInfo { name: name.clone(), created, ..DocumentInfo::default() },
         name,
         kind,
         prefix: directory.and_then(super::reports::repository::prefix),
@@ -320,7 +320,7 @@ fn has_sbom_name(name: &str) -> bool {
 fn document(path: &Path, name: &str) -> Result<Content, Failure> {
     let bytes = input::document(path)?;
     let sbom = kedge_sbom::import(&bytes).map_err(|error| unreadable(path, &error))?;
-    let info = DocumentInfo { name: name.to_owned(), created: None, digest: None };
+    let info = DocumentInfo { name: name.to_owned(), ..DocumentInfo::default() };
     let (name, notes) = (name.to_owned(), Vec::new());
     Ok(Content {
         name,

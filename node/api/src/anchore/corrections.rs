@@ -69,6 +69,9 @@ pub struct Correction {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schema(format = DateTime))]
     pub last_updated: Option<String>,
+    /// The ID of the waiver, if a change to it awaits approval and has no effect yet.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kedge_pending_approval: Option<String>,
 }
 
 /// Selects the packages that a correction applies to.

@@ -159,6 +159,9 @@ pub struct AnchoreImage {
     pub annotations: BTreeMap<String, String>,
     pub created_at: Timestamp,
     pub last_updated: Timestamp,
+    /// The ID of the waiver, if a change to it awaits approval and has no effect yet.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kedge_pending_approval: Option<String>,
 }
 
 impl AnchoreImage {

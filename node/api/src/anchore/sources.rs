@@ -133,6 +133,9 @@ pub struct SourceManifest {
     /// Tool that generated the SBOM.
     #[serde(default)]
     pub kedge_generator: String,
+    /// The ID of the waiver, if a change to it awaits approval and has no effect yet.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kedge_pending_approval: Option<String>,
 }
 
 /// A build that uploaded an SBOM.

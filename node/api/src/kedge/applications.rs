@@ -43,7 +43,14 @@ operations! {
     /// Export a version's VEX statements as OpenVEX
     GetVersionVex: GET "/kedge/v1/applications/{application}/versions/{version}/vex",
         InAccount(Permission::GetApplication),
-        path(application: String, version: String) => Value;
+        path(application: String, version: String), query: VersionVexQuery => Value;
+
+    // Also requires `listVulnAnnotations`.
+    /// Export a version's SBOM and its matching VEX document as a ZIP file
+    ExportVersion: GET "/kedge/v1/applications/{application}/versions/{version}/export",
+        InAccount(Permission::GetApplication),
+        path(application: String, version: String), query: VersionExportQuery => Raw,
+        .produces("application/zip");
 
     /// Add and remove a version's members atomically
     ComposeVersion: POST "/kedge/v1/applications/{application}/versions/{version}/artifacts",
@@ -74,6 +81,28 @@ pub struct VersionSbomQuery {
     /// `syft-json`. The first four accept an optional
     /// `@VERSION` suffix.
     pub format: Option<String>,
+}
+
+/// Query for the VEX document of a version.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
+#[serde(deny_unknown_fields)]
+pub struct VersionVexQuery {
+    /// Whether to include the reasons and user names of decisions and exceptions (default: false).
+    #[serde(default, deserialize_with = "crate::query::flag")]
+    pub internal: Option<bool>,
+}
+
+/// Query for the export of a version.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
+#[serde(deny_unknown_fields)]
+pub struct VersionExportQuery {
+    /// Any format of the version's SBOM (default: `cyclonedx-json`).
+    pub format: Option<String>,
+    /// Whether to include the reasons and user names of decisions and exceptions (default: false).
+    #[serde(default, deserialize_with = "crate::query::flag")]
+    pub internal: Option<bool>,
 }
 
 /// An image, tag or source that belongs to a version.

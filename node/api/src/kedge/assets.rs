@@ -66,6 +66,9 @@ pub struct ListAssetsQuery {
     pub application: Option<String>,
     /// Comma-separated IDs of assets, current or not: image digests, or UUIDs of sources and SBOMs.
     pub asset: Option<String>,
+    /// With `repository`, only the first asset of each repository is a row (default: `asset`).
+    #[cfg_attr(test, param(inline))]
+    pub group: Option<AssetGrouping>,
     /// The order of the rows (default: `verdict`).
     #[cfg_attr(test, param(inline))]
     pub sort: Option<AssetOrder>,
@@ -79,6 +82,11 @@ states! {
     /// The verdict of the active policy. It is `incomplete` if the policy does not block the asset,
     /// but the asset is not evaluated or a part of it is not checked.
     AssetVerdict { Stop = "stop", Warn = "warn", Incomplete = "incomplete", Go = "go" }
+}
+
+states! {
+    /// The unit of a row.
+    AssetGrouping { Asset = "asset", Repository = "repository" }
 }
 
 states! {
@@ -118,6 +126,9 @@ pub struct AssetPage {
     /// Number of older digests and versions that `assets=all` adds. The filters `verdict`, `status`
     /// and `exploited` do not apply to this number.
     pub older_count: u64,
+    /// How many of these are superseded builds.
+    #[serde(default)]
+    pub superseded_count: u64,
     /// Up to 50 base images of the matching assets, those with the most images first.
     pub base_images: Vec<BaseImageName>,
     /// Reasons why the result may be incomplete. Show them with the rows.
@@ -168,6 +179,18 @@ pub struct AssetRow {
     pub other_names: Vec<String>,
     /// False for an older digest or version.
     pub current: bool,
+    /// True if newer builds have replaced the image, although a tag still points to it.
+    #[serde(default)]
+    pub superseded: bool,
+    /// The name without its tag or version.
+    #[serde(default)]
+    pub repository: String,
+    /// Number of matching assets in the repository.
+    #[serde(default)]
+    pub repository_asset_count: u64,
+    /// Number of superseded builds in the repository that the filters omit.
+    #[serde(default)]
+    pub repository_superseded_count: u64,
     /// True if a newer analyzer may find more packages.
     pub outdated: bool,
     #[cfg_attr(test, schema(inline))]

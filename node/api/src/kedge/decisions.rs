@@ -1,5 +1,7 @@
 //! Triage decisions: one action on any number of findings.
 
+use crate::kedge::summary::FindingCounts;
+use crate::kedge::waivers::WaiverReview;
 use crate::routes::Access::InAccount;
 use crate::routes::{ApiFamily, Repeat};
 use kedge_artifact::time::Timestamp;
@@ -34,7 +36,7 @@ operations! {
 
     /// Approve or reject the pending request of a decision
     ReviewDecision: POST "/kedge/v1/decisions/{id}/review",
-        InAccount(Permission::UpdateVulnAnnotation),
+        InAccount(Permission::ApproveVulnAnnotation),
         path(id: u64), body: ReviewRequest => Decision;
 
     /// Revoke a decision and reopen its findings. The decision stays in the history
@@ -223,6 +225,23 @@ pub struct DecisionPreview {
     /// Number of covered assets that the policy blocks now. The preview does not predict verdicts.
     #[serde(default)]
     pub blocked_asset_count: u64,
+    /// The covered findings by severity.
+    #[serde(default)]
+    pub findings: FindingCounts,
+    /// Number of covered findings that are known exploited or malicious.
+    #[serde(default)]
+    pub exploited_count: u64,
+    /// The first 50 of their vulnerabilities, sorted.
+    #[serde(default)]
+    pub exploited_vulnerabilities: Vec<String>,
+    /// Number of covered findings in running assets. Omitted with `running_asset_count`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub running_finding_count: Option<u64>,
+    /// The first 1,000 covered repositories, sorted. The scope `account` also covers future ones.
+    #[serde(default)]
+    pub repositories: Vec<String>,
+    #[serde(default)]
+    pub repository_count: u64,
     /// Whether the decision would take effect only after a second user's approval.
     pub needs_approval: bool,
     /// Reasons why the selection may be incomplete or empty.
@@ -270,6 +289,12 @@ pub struct Decision {
     /// For `ticket`, the ID of the notification endpoint.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub endpoint: Option<String>,
+    /// For `ticket`, the Jira or GitHub issue, once it has been created.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub issue: Option<TicketIssue>,
+    /// Set if the facts have changed since the risk was accepted or renewed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub review: Option<WaiverReview>,
     /// The findings that the decision covered when it was made.
     pub covered: FindingSummary,
     /// The request that awaits approval, if any.
@@ -285,6 +310,22 @@ pub struct Decision {
     /// decision is requested, by a user who is not limited to teams.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub repositories: Vec<String>,
+}
+
+/// An issue that closes and reopens with its findings.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
+pub struct TicketIssue {
+    /// For example `SEC-12` or `#12`.
+    pub key: String,
+    /// The issue's page.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub url: Option<String>,
+    /// Whether kedge has closed the issue. kedge does not read changes that users make there.
+    pub closed: bool,
+    /// Why kedge failed to close or reopen the issue.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error: Option<String>,
 }
 
 /// A new decision, an edit or a renewal that awaits approval.

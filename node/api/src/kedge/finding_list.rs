@@ -79,6 +79,8 @@ pub struct ListFindingsQuery {
     pub assignee: Option<String>,
     /// Return only findings that the active decision with this ID covers.
     pub decision: Option<u64>,
+    /// The ID of a waiver. Selects the findings that it hides, whatever their state.
+    pub waiver: Option<String>,
     /// Comma-separated teams. `none` selects the assets without a team.
     #[serde(default, deserialize_with = "list")]
     #[cfg_attr(test, param(value_type = Option<String>))]
@@ -156,8 +158,8 @@ states! {
 
 states! {
     /// `current` selects images that are tagged or running, and the latest versions of each
-    /// source and SBOM.
-    AssetScope { Current = "current", All = "all" }
+    /// source and SBOM. It omits the builds that `superseded` selects.
+    AssetScope { Current = "current", All = "all", Superseded = "superseded" }
 }
 
 states! {
@@ -229,6 +231,9 @@ pub struct FindingPage {
     /// Number of base images with matching findings. 0 on pages that do not list base images.
     #[serde(default)]
     pub base_image_count: u64,
+    /// In a search by `vulnerability` or `text`, the number of superseded builds that also match.
+    #[serde(default)]
+    pub superseded_count: u64,
 }
 
 /// A change that removes findings.
@@ -352,6 +357,9 @@ pub struct FindingRow {
     /// The ID of the decision that created the finding's latest ticket.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ticket: Option<u64>,
+    /// The Jira or GitHub issue of that ticket.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ticket_issue: Option<crate::kedge::decisions::TicketIssue>,
     #[cfg_attr(test, schema(inline))]
     pub origin: FindingOrigin,
     /// The teams of the group's assets, those with the most assets first. `none` stands for assets

@@ -9,6 +9,7 @@ pub mod archives;
 pub mod assets;
 pub mod audit;
 pub mod backup;
+pub mod builds;
 pub mod changes;
 pub mod cluster;
 pub mod decisions;
@@ -46,6 +47,7 @@ pub mod teams;
 pub mod triage;
 pub mod users;
 pub mod vex;
+pub mod waivers;
 pub mod weekly_report;
 pub mod workers;
 pub mod workloads;
@@ -94,6 +96,8 @@ join_operations!(
     reports,
     retention,
     weekly_report,
+    builds,
+    waivers,
     imports,
     sources,
     applications,

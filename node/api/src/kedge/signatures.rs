@@ -142,6 +142,9 @@ pub struct Signer {
     /// User who added or changed the signer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub updated_by: Option<String>,
+    /// The ID of the waiver, if a change to it awaits approval and has no effect yet.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pending_approval: Option<String>,
 }
 
 impl From<attestation::Signer> for Signer {

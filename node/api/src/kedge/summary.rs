@@ -46,6 +46,59 @@ pub struct Summary {
 pub struct DayList {
     /// Days, newest first. Days without counts are omitted.
     pub days: Vec<DaySummary>,
+    /// The changes of the last seven days, if they are known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub changes: Option<FindingChanges>,
+}
+
+/// How the open critical and high findings changed. `opening + opened + transferred - closed` equals
+/// `closing`. A finding that a rebuild carries over is neither opened nor closed.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
+pub struct FindingChanges {
+    /// Seven days ago, or when kedge began to record changes.
+    pub since: Timestamp,
+    /// False if kedge began to record changes less than seven days ago.
+    pub full_week: bool,
+    pub opening: u64,
+    /// New, returned, reopened, or now rated at least high.
+    pub opened: u64,
+    /// The sum of the next five numbers.
+    pub closed: u64,
+    /// The newer build lacks the finding.
+    pub fixed: u64,
+    /// Accepted or not affected.
+    pub accepted: u64,
+    /// The asset is no longer current, but a current asset of its repository still has the finding.
+    pub superseded: u64,
+    /// The asset was deleted or archived, and not replaced.
+    pub deleted: u64,
+    /// Closed by a lower rating, a withdrawn advisory or a correction.
+    pub reassessed: u64,
+    /// Received from other teams, minus those handed over.
+    pub transferred: i64,
+    pub closing: u64,
+}
+
+impl FindingChanges {
+    /// Returns the difference between the closing and the opening count.
+    #[must_use]
+    pub const fn net(&self) -> i64 {
+        self.closing.cast_signed() - self.opening.cast_signed()
+    }
+
+    /// Returns the causes of closed findings that occurred, with their numbers.
+    #[must_use]
+    pub fn causes(&self) -> Vec<(&'static str, u64)> {
+        let all = [
+            ("fixed", self.fixed),
+            ("accepted", self.accepted),
+            ("superseded", self.superseded),
+            ("deleted", self.deleted),
+            ("reassessed", self.reassessed),
+        ];
+        all.into_iter().filter(|(_, count)| *count > 0).collect()
+    }
 }
 
 /// Counts for one day. The severity fields count findings.

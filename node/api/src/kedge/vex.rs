@@ -66,6 +66,9 @@ pub struct VexDocument {
     pub last_updated: Timestamp,
     /// User who added or replaced the document.
     pub added_by: String,
+    /// The ID of the waiver, if a change to it awaits approval and has no effect yet.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pending_approval: Option<String>,
 }
 
 /// Statements that can never apply to a finding.

@@ -2,7 +2,7 @@
 
 use crate::kedge::finding_list::AssetCoverage;
 use crate::kedge::reports::ReportRun;
-use crate::kedge::summary::DaySummary;
+use crate::kedge::summary::{DaySummary, FindingChanges};
 use crate::operation::Raw;
 use crate::routes::Access::InAccount;
 use crate::routes::{ApiFamily, Timeout};
@@ -55,11 +55,14 @@ pub struct WeeklyReport {
     /// The sentences below the headline.
     pub summary: String,
     pub figures: Vec<WeeklyFigure>,
+    /// How the critical and high findings changed, if that is known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub changes: Option<FindingChanges>,
     /// The daily counts of up to 12 weeks, newest first.
     pub trend: Vec<DaySummary>,
     /// Up to 6 teams, those with the most overdue findings first.
     pub teams: Vec<WeeklyTeam>,
-    /// Number of teams that have open findings.
+    /// Number of teams that have open findings or changes.
     pub team_count: u64,
     /// The 3 vulnerabilities with the highest priority.
     pub risks: Vec<WeeklyItem>,
@@ -96,7 +99,7 @@ pub struct WeeklyFigure {
     pub findings: LinkedCount,
     /// Context for the number, or the reason why it is unknown.
     pub detail: String,
-    /// The difference to the daily count of seven days ago, if that was recorded.
+    /// The difference to seven days ago, if that was recorded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub change: Option<i64>,
 }
@@ -113,8 +116,11 @@ pub struct WeeklyTeam {
     pub severe: LinkedCount,
     /// Critical and high findings that were first seen in the last seven days.
     pub new: LinkedCount,
-    /// The share of critical and high findings that are not overdue, rounded down. Null if none has
-    /// a due date.
+    /// How the team's critical and high findings changed, if that is known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub changes: Option<FindingChanges>,
+    /// The critical and high findings that are on time, as a share of these and all overdue findings,
+    /// rounded down. Null if none has a due date.
     pub within_target_percent: Option<u64>,
 }
 

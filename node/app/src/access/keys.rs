@@ -88,7 +88,7 @@ pub(super) fn authenticate_key_hash(cx: &Context, hash: &[u8; 32]) -> Result<Ide
     }
     let identity = found.login.identity()?;
     cx.access.key_usage.record(&found.key, now);
-    Ok(Identity { scope: found.scope, ..identity })
+    Ok(Identity { scope: found.scope, key_hash: Some(*hash), ..identity })
 }
 
 fn key_login(cx: &Context, hash: &[u8; 32]) -> Result<Option<Arc<KeyLogin>>, AppError> {

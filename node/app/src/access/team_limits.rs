@@ -8,16 +8,20 @@ use crate::Context;
 use crate::error::AppError;
 use crate::identity::Identity;
 use crate::runtime::inventory::running::placement;
-use kedge_actors::estate::finding_list::{AssetFilter, AssetKind};
+use kedge_actors::estate::finding_list::{AssetFilter, AssetKind, AssetReader};
 use kedge_api::routes::{Access, Method, Route};
 use kedge_artifact::digest::Digest;
+use kedge_artifact::text::wildcard;
 use kedge_model::permission::Permission;
 use kedge_model::tokens::AccountName;
-use kedge_state::team_role;
+use kedge_state::{image, team, team_role};
 use std::collections::HashSet;
 
 const READS: &[&str] = &[
+    "/kedge/v1/alerts",
+    "/kedge/v1/alerts/{id}",
     "/kedge/v1/assets",
+    "/kedge/v1/build-settings",
     "/kedge/v1/decisions",
     "/kedge/v1/decisions/{id}",
     "/kedge/v1/findings",
@@ -27,10 +31,16 @@ const READS: &[&str] = &[
     "/kedge/v1/teams",
     "/kedge/v1/triage-settings",
     "/kedge/v1/views",
+    "/kedge/v1/waivers",
+    "/kedge/v1/waivers/{waiver}",
     "/kedge/v1/workloads",
+    "/v2/policies",
+    "/v2/policies/{policy_id}",
     "/v2/sources",
     // These find their image with `existing_image`.
     "/kedge/v1/images/{image_digest}/analyzers",
+    "/kedge/v1/images/{image_digest}/build",
+    "/kedge/v1/images/{image_digest}/changes",
     "/kedge/v1/images/{image_digest}/explain/{vulnerability}",
     "/kedge/v1/images/{image_digest}/findings",
     "/kedge/v1/images/{image_digest}/fix-plan",
@@ -77,6 +87,10 @@ const WRITES: &[(Method, &str)] = &[
     (Method::Delete, "/kedge/v1/decisions/{id}"),
     (Method::Post, "/kedge/v1/decisions/{id}/review"),
     (Method::Post, "/kedge/v1/findings/notify"),
+    (Method::Delete, "/kedge/v1/waivers/{waiver}"),
+    (Method::Post, "/kedge/v1/waivers/{waiver}/renew"),
+    (Method::Post, "/kedge/v1/waivers/{waiver}/review"),
+    (Method::Post, "/v2/images"),
 ];
 
 /// Returns the permission of a route that accepts roles limited to teams.
@@ -136,9 +150,57 @@ impl Context {
             limit = intersect(limit, self.team_limit(caller, other)?);
         }
         let Some(teams) = limit else { return Ok(true) };
-        let own = self.team_assets(&caller.account, teams).await?;
+        let account = &caller.account;
+        let own = self.team_assets(account, teams.clone()).await?;
         let filter = AssetFilter { ids: vec![id.to_string()], ..own };
-        Ok(!self.system().estate().select_assets(&caller.account, filter).await?.is_empty())
+        if !self.system().estate().select_assets(account, filter).await?.is_empty() {
+            return Ok(true);
+        }
+
+        // Until an image is analyzed, its labels cannot assign it to a team.
+        let Ok(digest) = id.to_string().parse() else { return Ok(false) };
+        let image = self.handle().read(|view| image::brief(view, account, &digest))?;
+        match image.filter(|image| image.result.is_none()).and_then(|mut image| image.tags.pop()) {
+            Some(tag) => {
+                self.owns_repository(
+                    account,
+                    teams,
+                    &format!("{}/{}", tag.registry, tag.repository),
+                )
+                .await
+            }
+            None => Ok(false),
+        }
+    }
+
+    /// Returns true if the teams have all analyzed, current images of `REGISTRY/REPOSITORY`. A rule on
+    /// the name alone also gives them a repository without any.
+    pub(crate) async fn owns_repository(
+        &self,
+        account: &AccountName,
+        teams: Vec<String>,
+        repository: &str,
+    ) -> Result<bool, AppError> {
+        let all = self.team_assets(account, Vec::new()).await?;
+        let all =
+            AssetFilter { visible_teams: None, repository: Some(repository.to_owned()), ..all };
+        let read = |reader: &AssetReader<'_>| -> HashSet<String> {
+            let analyzed = reader.assets().into_iter().filter(|state| state.asset.is_analyzed());
+            analyzed.map(|state| state.team.to_owned()).collect()
+        };
+
+        let owners = self.system().estate().read_assets(account, all, read).await?;
+        if !owners.is_empty() {
+            return Ok(owners.iter().all(|team| teams.contains(team)));
+        }
+
+        let path = repository.split_once('/').map_or(repository, |(_, path)| path);
+        let rules = self.handle().read(|view| team::rules(view, account))?.rules;
+        let by_name = rules.iter().filter(|rule| rule.label.is_empty() && !rule.needs_workload());
+        let mut matching = by_name.filter(|rule| {
+            [repository, path].iter().any(|name| wildcard(&rule.repository.to_lowercase(), name))
+        });
+        Ok(matching.next().is_some_and(|rule| teams.contains(&rule.team)))
     }
 
     /// Returns the digests of all images of the teams, including older images.

@@ -62,7 +62,7 @@ async fn grant_team_role(
     let of = TeamRole { account: caller.account.clone(), team, holder, role };
     match cx.change(caller.caller(), Change::Grant { of, expires_at }).await? {
         Answer::Granted(grant) => to_member(cx, grant),
-        Answer::Revoked => Err(AppError::unexpected("a grant")),
+        Answer::Revoked | Answer::Image(_) => Err(AppError::unexpected("a grant")),
     }
 }
 

@@ -156,6 +156,10 @@ pub(crate) const EVENT_TYPES: &[EventType] = &[
         "source_id",
         "The packages of a source repository were imported",
     ),
+    event("user.waiver.approved", "waiver", "A request to hide findings was approved"),
+    event("user.waiver.rejected", "waiver", "A request to hide findings was rejected"),
+    event("user.waiver.requested", "waiver", "A request to hide findings needs approval"),
+    event("user.waiver.review", "waiver", "Facts about an accepted risk have changed"),
 ];
 
 /// Checks that `pattern` matches at least one event type. `*` matches any text. The error suggests

@@ -13,11 +13,13 @@ mod searches;
 use crate::Context;
 use crate::assets::images::{self, ImageView};
 use crate::error::AppError;
+use crate::findings::waivers::approval;
 use crate::identity::Identity;
 use crate::limits::IMPORT_TAGS_MAX;
 use crate::upload::{DocumentUpload, Kind, document};
 use kedge_actors::images::contents::Contents;
 use kedge_actors::images::imported::{ImportAttachments, Repository, StoredImport, not_sent};
+use kedge_api::anchore::images::AnchoreImage;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::reference::Reference;
 use kedge_artifact::sbom::Sbom;
@@ -26,6 +28,7 @@ use kedge_model::image::Image;
 use kedge_model::import::{self, ImageImport, Import, Outcome, PartKind, Subject};
 use kedge_model::rejection::{Rejection, RejectionCode};
 use kedge_model::source::{self, Build, Source, SourceImport, SourceName};
+use kedge_model::waiver::WaiverId;
 use kedge_state::import as state;
 
 /// The image to create from an import.
@@ -195,6 +198,19 @@ pub(crate) async fn finish_image_import(
     let prepared =
         PreparedImage { image, stored, dockerfile, import: Some(id.to_owned()), vex: None };
     put_image(cx, caller, new, prepared).await
+}
+
+/// Converts an imported image, and names the SBOM or the VEX document that awaits approval.
+pub(crate) fn to_response(
+    cx: &Context,
+    view: ImageView,
+    vex: Option<WaiverId>,
+) -> Result<AnchoreImage, AppError> {
+    let mut pending = None;
+    for waiver in vex.into_iter().chain([WaiverId::Sbom(view.image.digest)]) {
+        pending = approval::pending(cx, &view.image.account, &waiver)?.or(pending);
+    }
+    Ok(AnchoreImage { kedge_pending_approval: pending, ..images::anchore::anchore_image(view) })
 }
 
 async fn put_image(

@@ -13,6 +13,7 @@ use kedge_actors::estate::finding_list::{
 };
 use kedge_actors::estate::finding_list::{AssetSnapshot, FingerprintRules};
 use kedge_actors::reconcile::freshness::AccountInputs;
+use kedge_api::kedge::assets::AssetGrouping;
 use kedge_api::kedge::assets::{
     AssetOrder, AssetPage, AssetRow, AssetStatus, AssetVerdict, BaseImageName, ListAssets,
     ListAssetsQuery, Operations,
@@ -22,7 +23,7 @@ use kedge_artifact::advisory::SeverityRank;
 use kedge_artifact::digest::Digest;
 use kedge_policy::Outcome;
 use std::cmp::{Ordering, Reverse};
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 /// Maximum number of base images that a page offers as filters.
 const BASES_LISTED_MAX: usize = 50;
@@ -42,6 +43,7 @@ struct Listing {
     verdict: Option<AssetVerdict>,
     status: Option<AssetStatus>,
     exploited: Option<bool>,
+    by_repository: bool,
     order: AssetOrder,
     window: Window,
 }
@@ -99,6 +101,7 @@ async fn list_assets(
         label,
         application,
         asset,
+        group,
         sort,
         offset,
         limit,
@@ -129,6 +132,7 @@ async fn list_assets(
         verdict,
         status,
         exploited,
+        by_repository: group == Some(AssetGrouping::Repository),
         order: sort.unwrap_or(AssetOrder::Verdict),
         window: Window { offset: query.offset, limit: query.limit },
     };
@@ -192,15 +196,23 @@ impl Listing {
             has_kind && has_verdict
         });
         let older = reader.older().into_iter().filter(|it| self.has_kind(it) && self.matches(it));
-        page.older_count = older.count() as u64;
-        page.row_count = states.len() as u64;
+        let older: Vec<&Asset> = older.collect();
+        let repositories = repository_counts(&states, &older);
+        page.older_count = older.len() as u64;
+        page.superseded_count = older.iter().filter(|asset| asset.is_superseded).count() as u64;
+
+        let with_assets = repositories.values().filter(|(count, _)| *count > 0);
+        page.row_count = if self.by_repository { with_assets.count() } else { states.len() } as u64;
         page.base_images = base_images(&states);
 
         let mut snapshots = Vec::new();
         if self.window.limit > 0 {
             let (states, next_offset) = self.sorted(reader, states);
             let rows = states.iter().zip(reader.risks(&states));
-            page.rows = rows.map(|(state, risk)| self.row(reader, state, &risk)).collect();
+            let row = |(state, risk): (&AssetState<'_>, AssetRisk)| {
+                self.row(reader, state, &risk, repositories[state.asset.repository()])
+            };
+            page.rows = rows.map(row).collect();
             page.next_offset = next_offset;
             snapshots.extend(rules.into_iter().flat_map(|rules| reader.snapshots(&states, rules)));
         }
@@ -220,8 +232,8 @@ impl Listing {
         let ranked = states.into_iter().zip(&tallies).map(|(state, tally)| {
             (rank(self.order, verdict(&state), tally, self.containers(state.asset)), state)
         });
-        let ranked: Vec<(Rank, AssetState<'a>)> = ranked.collect();
-        let (page, next_offset) = self.window.page(ranked, |(rank, a), (other, b)| {
+        let mut ranked: Vec<(Rank, AssetState<'a>)> = ranked.collect();
+        let compare = |(rank, a): &(Rank, AssetState<'a>), (other, b): &(Rank, AssetState<'a>)| {
             let first = match self.order {
                 AssetOrder::Team => a.team.cmp(b.team),
                 AssetOrder::Added => b.asset.added_at.cmp(&a.asset.added_at),
@@ -233,11 +245,24 @@ impl Listing {
                 | AssetOrder::Name => other.cmp(rank),
             };
             first.then_with(|| name_key(a.asset).cmp(&name_key(b.asset)))
-        });
+        };
+
+        if self.by_repository {
+            let mut seen = HashSet::new();
+            ranked.sort_unstable_by(compare);
+            ranked.retain(|(_, state)| seen.insert(state.asset.repository()));
+        }
+        let (page, next_offset) = self.window.page(ranked, compare);
         (page.into_iter().map(|(_, state)| state).collect(), next_offset)
     }
 
-    fn row(&self, reader: &AssetReader<'_>, state: &AssetState<'_>, risk: &AssetRisk) -> AssetRow {
+    fn row(
+        &self,
+        reader: &AssetReader<'_>,
+        state: &AssetState<'_>,
+        risk: &AssetRisk,
+        counts: RepositoryCounts,
+    ) -> AssetRow {
         let (asset, containers) = (state.asset, self.containers(state.asset));
         let risk = Some(risk).filter(|_| state.progress == Progress::Checked);
         let namespaces = self.assets.namespaces.as_ref().filter(|_| containers > 0);
@@ -250,6 +275,10 @@ impl Listing {
             name: asset.name().to_owned(),
             other_names: asset.tags().iter().filter(|it| *it != asset.name()).cloned().collect(),
             current: asset.is_latest || containers > 0,
+            superseded: asset.is_superseded && containers == 0,
+            repository: asset.repository().to_owned(),
+            repository_asset_count: counts.0,
+            repository_superseded_count: counts.1,
             outdated: asset.is_outdated,
             verdict: verdict(state),
             verdict_name: asset.verdict().map(|verdict| verdict.name.clone()),
@@ -267,6 +296,23 @@ impl Listing {
             added_at: asset.added_at,
         }
     }
+}
+
+/// The numbers of matching assets and of omitted superseded builds.
+type RepositoryCounts = (u64, u64);
+
+fn repository_counts<'a>(
+    states: &[AssetState<'a>],
+    older: &[&'a Asset],
+) -> HashMap<&'a str, RepositoryCounts> {
+    let mut counts: HashMap<&str, RepositoryCounts> = HashMap::new();
+    for state in states {
+        counts.entry(state.asset.repository()).or_default().0 += 1;
+    }
+    for asset in older.iter().filter(|asset| asset.is_superseded) {
+        counts.entry(asset.repository()).or_default().1 += 1;
+    }
+    counts
 }
 
 /// Sorts by the name without its host, which the console shows first.

@@ -1,6 +1,7 @@
 //! Images and sources: registries, analysis, imports, SBOMs and archives.
 
 mod archives;
+mod builds;
 mod changes;
 pub(crate) mod content;
 pub(crate) mod images;
@@ -24,6 +25,7 @@ pub(crate) fn handlers() -> Vec<Handler> {
     let modules = [
         archives::anchore::handlers().into_vec(),
         archives::kedge::handlers().into_vec(),
+        builds::handlers().into_vec(),
         changes::handlers().into_vec(),
         content::anchore::handlers().into_vec(),
         content::artifacts::handlers().into_vec(),

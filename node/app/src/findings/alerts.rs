@@ -172,7 +172,9 @@ pub(crate) async fn list_alerts(
     limit: Option<u32>,
     with_reasons: bool,
 ) -> Result<AlertPage, AppError> {
-    cx.allow(caller, Permission::ListAlerts)?;
+    let teams = cx.team_limit(caller, Permission::ListAlerts)?;
+    let visible = cx.team_digests(&caller.account, teams, &[]).await?;
+
     let matcher = AlertMatcher::new(filter, cx.now())?;
     let limit = limit.map_or(ALERTS_PAGE_MAX, |it| it as usize).clamp(1, ALERTS_PAGE_MAX);
     let start = (page.unwrap_or(1).max(1) as usize - 1).saturating_mul(limit);
@@ -182,9 +184,10 @@ pub(crate) async fn list_alerts(
         for is_closed in matcher.filter.state.closed_flags() {
             alerts.extend(handle.read(|view| {
                 let accept = |alert: &Alert| {
-                    matcher.matches_any_tag(alert, || {
-                        state::shared_with(view, alert).unwrap_or_default()
-                    })
+                    visible.as_ref().is_none_or(|images| images.contains(&alert.digest))
+                        && matcher.matches_any_tag(alert, || {
+                            state::shared_with(view, alert).unwrap_or_default()
+                        })
                 };
                 state::list(view, &account, *is_closed, &accept, count_max)
             })?);
@@ -216,8 +219,14 @@ pub(crate) async fn get_alert(
     caller: &Identity,
     id: &str,
 ) -> Result<AlertView, AppError> {
-    cx.allow(caller, Permission::GetAlert)?;
-    let found = cx.handle().read(|view| state::get(view, &caller.account, id))?;
+    cx.team_limit(caller, Permission::GetAlert)?;
+    let mut found = cx.handle().read(|view| state::get(view, &caller.account, id))?;
+    if let Some(alert) = &found
+        && !cx.is_visible(caller, Permission::GetAlert, &alert.digest).await?
+    {
+        found = None;
+    }
+
     let missing = || Rejection::new(RejectionCode::AlertNotFound, "alert not found");
     Ok(alert_view(cx, found.ok_or_else(missing)?, true).await)
 }

@@ -9,7 +9,7 @@ use crate::findings::alerts::anchore::invalid_choice;
 use crate::handler::{Handlers, Response, time};
 use crate::identity::Identity;
 use kedge_actors::checks::annotations::is_named;
-use kedge_actors::checks::export::Export;
+use kedge_actors::checks::export::Audience;
 use kedge_api::anchore::annotations::{
     ANNOTATION_JUSTIFICATIONS, ANNOTATION_STATUSES, AnnotationsQuery, CreateImageVulnAnnotation,
     DeleteImageVulnAnnotation, GetImageCyclonedxJson, GetImageCyclonedxXml, GetImageOpenvex,
@@ -196,7 +196,7 @@ async fn export_vex(
     media_type: &'static str,
 ) -> Result<Response, AppError> {
     let image = images::analyzed_image(cx, caller, digest, Permission::ListVulnAnnotations).await?;
-    let export: Export = cx.system().evaluator().vex_of(&image).await?;
+    let export = cx.system().evaluator().vex_of(&image, Audience::Internal).await?.export;
     let written = crate::blocking(move || match format {
         VexFormat::OpenVex => Ok(export.openvex()),
         VexFormat::CycloneDxJson => Ok(export.cyclonedx_json()),

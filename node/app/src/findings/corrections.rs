@@ -3,6 +3,7 @@
 use crate::Context;
 use crate::error::AppError;
 use crate::findings::alerts::anchore::invalid_choice;
+use crate::findings::waivers::approval;
 use crate::handler::Handlers;
 use crate::identity::Identity;
 use kedge_actors::checks::corrections::rule as to_matcher_rule;
@@ -13,6 +14,7 @@ use kedge_api::anchore::corrections::{
 };
 use kedge_model::correction::{self, Answer, Change, Rule};
 use kedge_model::rejection::{Rejection, RejectionCode};
+use kedge_model::waiver::WaiverId;
 use kedge_state::correction as state;
 
 pub(crate) fn handlers() -> Handlers<Operations> {
@@ -40,7 +42,7 @@ async fn get_correction_by_uuid(
     caller: &Identity,
     GetCorrectionByUuid { uuid }: GetCorrectionByUuid,
 ) -> Result<Correction, AppError> {
-    existing_correction(cx, caller, &uuid).map(to_api)
+    with_request(cx, existing_correction(cx, caller, &uuid)?)
 }
 
 fn existing_correction(
@@ -48,7 +50,7 @@ fn existing_correction(
     caller: &Identity,
     id: &str,
 ) -> Result<correction::Correction, AppError> {
-    let found = cx.handle().read(|view| state::get(view, &caller.account, id))?;
+    let found = cx.handle().read(|view| state::stored_or_requested(view, &caller.account, id))?;
     let missing = || Rejection::new(RejectionCode::CorrectionNotFound, "correction not found");
     Ok(found.ok_or_else(missing)?)
 }
@@ -95,9 +97,14 @@ async fn save_correction(
     change: Change,
 ) -> Result<Correction, AppError> {
     match cx.change(caller.caller(), change).await? {
-        Answer::Correction(correction) => Ok(to_api(*correction)),
+        Answer::Correction(correction) => with_request(cx, *correction),
         Answer::Done => Err(AppError::unexpected("a correction")),
     }
+}
+
+fn with_request(cx: &Context, row: correction::Correction) -> Result<Correction, AppError> {
+    let pending = approval::pending(cx, &row.account, &WaiverId::Correction(row.id()))?;
+    Ok(Correction { kedge_pending_approval: pending, ..to_api(row) })
 }
 
 fn check_type(kind: &str) -> Result<(), AppError> {
@@ -119,6 +126,7 @@ fn to_api(correction: correction::Correction) -> Correction {
         replace: to_matches(replace),
         created_at: Some(correction.created_at.to_string()),
         last_updated: Some(correction.last_updated.to_string()),
+        kedge_pending_approval: None,
     }
 }
 
@@ -131,6 +139,7 @@ fn parse_rule(body: Correction) -> Result<Rule, AppError> {
         replace,
         created_at: _,
         last_updated: _,
+        kedge_pending_approval: _,
     } = body;
     check_type(&correction_type)?;
     let CorrectionMatch { kind, field_matches } = matches;

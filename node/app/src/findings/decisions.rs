@@ -1,36 +1,32 @@
 //! Triage decisions: one action on any number of findings.
 
 mod convert;
+mod draft;
 mod token;
 
-use super::list::{Reader, coverage_warnings};
+use super::waivers::approval::check_approver;
 use super::{fixes, notices};
 use crate::Context;
-use crate::access::team_limits::{TeamLimit, intersect};
+use crate::access::team_limits::TeamLimit;
 use crate::error::AppError;
 use crate::handler::{Handlers, time, unknown};
 use crate::identity::Identity;
 use crate::limits::NOTICE_ASSETS_MAX;
-use convert::{from_scope, summarize, to_action, to_decision, to_status, to_summary};
-use kedge_actors::estate::finding_list::{FindingQuery, Proposal, State};
+use convert::{describe, summarize, to_action, to_status};
+use draft::{Draft, draft, preview_decision};
 use kedge_api::kedge::decisions as api;
 use kedge_api::kedge::decisions::{
     CreateDecision, DECISION_PAGE_DEFAULT, DECISION_PAGE_MAX, DecisionAction, DecisionStatus,
-    EditDecision, GetDecision, JUSTIFICATIONS, ListDecisions, Operations, PreviewDecision,
-    ReviewDecision, RevokeDecision,
+    EditDecision, GetDecision, JUSTIFICATIONS, ListDecisions, Operations, ReviewDecision,
+    RevokeDecision,
 };
-use kedge_model::decision::{Action, Answer, Change, Create, Decision, Scope, Terms};
+use kedge_model::decision::{Action, Answer, Change, Create, Decision, Status, Terms};
 use kedge_model::limits::DECISIONS_SIZE_MAX;
 use kedge_model::message;
 use kedge_model::permission::Permission;
 use kedge_model::rejection::{Rejection, RejectionCode};
-use kedge_model::team::NO_TEAM;
 use kedge_model::triage::{Notice, TICKET_EVENT};
-use kedge_state::{decision as state, team, triage};
-use std::collections::BTreeSet;
-
-/// Maximum number of repositories that a warning names.
-const WARNING_NAMES_MAX: usize = 3;
+use kedge_state::{decision as state, team};
 
 pub(crate) fn handlers() -> Handlers<Operations> {
     Handlers::new()
@@ -69,10 +65,13 @@ async fn list_decisions(
     }
     let total = rows.len();
     let page = rows.into_iter().skip(offset.unwrap_or(0)).take(limit);
-    Ok(api::DecisionList { decisions: page.map(|row| to_decision(row, now)).collect(), total })
+    Ok(api::DecisionList {
+        decisions: page.map(|row| describe(cx, row)).collect::<Result<_, _>>()?,
+        total,
+    })
 }
 
-fn is_within(row: &Decision, limit: &TeamLimit) -> bool {
+pub(super) fn is_within(row: &Decision, limit: &TeamLimit) -> bool {
     limit.as_ref().is_none_or(|teams| row.summary.is_within(row.scope, teams))
 }
 
@@ -87,144 +86,6 @@ async fn is_about(cx: &Context, row: &Decision, id: Option<&str>) -> Result<bool
     }
     let coverage = cx.system().estate().load_coverage(row).await?;
     Ok(coverage.vulnerabilities().any(|own| own.eq_ignore_ascii_case(id)))
-}
-
-/// A selection with what a decision on it would cover.
-struct Draft {
-    query: FindingQuery,
-    scope: Scope,
-    proposal: Proposal,
-    warnings: Vec<String>,
-    /// Number of selected assets whose findings are not known yet.
-    pending_count: u64,
-    /// Whether the decision would reach assets outside the teams that the caller is limited to.
-    exceeds_teams: bool,
-}
-
-const fn closes_findings(action: DecisionAction) -> bool {
-    matches!(action, DecisionAction::Accept | DecisionAction::NotAffected)
-}
-
-/// Explains how a decision applies to images that are in several repositories.
-fn repository_warnings(proposal: &Proposal, scope: Scope) -> Vec<String> {
-    let list = |names: &BTreeSet<String>| {
-        let first: Vec<&str> = names.iter().take(WARNING_NAMES_MAX).map(String::as_str).collect();
-        match names.len() - first.len() {
-            0 => first.join(", "),
-            more => format!("{} and {more} more", first.join(", ")),
-        }
-    };
-
-    let mut warnings = Vec::new();
-    if scope == Scope::Asset && !proposal.added_repositories.is_empty() {
-        warnings.push(format!(
-            "This decision covers a selected image under all its names, in {}. To cover one \
-             repository, use the scope 'repository'.",
-            list(&proposal.added_repositories)
-        ));
-    } else if !proposal.added_repositories.is_empty() {
-        warnings.push(format!(
-            "This decision also covers all builds in {}, because a selected image is there too. \
-             To leave them out, filter by repository.",
-            list(&proposal.added_repositories)
-        ));
-    }
-    if !proposal.omitted_repositories.is_empty() {
-        warnings.push(format!(
-            "This decision does not cover {}, where a selected image is too. Its verdict there \
-             does not change, and lists show its findings as open. To cover the image under every \
-             name, use the scope 'asset'.",
-            list(&proposal.omitted_repositories)
-        ));
-    }
-    warnings
-}
-
-async fn draft(
-    cx: &Context,
-    caller: &Identity,
-    api::DecisionPreviewRequest { selection, action, scope }: api::DecisionPreviewRequest,
-) -> Result<Draft, AppError> {
-    let query = Reader::of_caller(cx, caller).await?.select(cx, selection).await?;
-    if query.findings.states.contains(&State::Fixed) {
-        return Err(AppError::invalid("fixed findings need no decision; select another state"));
-    }
-    let (scope, estate) = (from_scope(scope), cx.system().estate());
-    let (mut proposal, coverage) =
-        estate.propose(&caller.account, query.clone(), (scope, closes_findings(action))).await?;
-    let mut warnings = coverage_warnings(&coverage);
-    if proposal.closed_count > 0 {
-        warnings.push(format!(
-            "Left out: {} of the selected findings, which an exception, a VEX statement or a \
-             matching rule has already closed.",
-            proposal.closed_count
-        ));
-    }
-    warnings.extend(repository_warnings(&proposal, scope));
-    if proposal.selected.vulnerabilities.is_empty() {
-        warnings.push("The selection has no findings that this decision could cover.".to_owned());
-    }
-    // A caller who may not decide at all can still preview.
-    let deciding = cx.team_limit(caller, Permission::CreateVulnAnnotation).unwrap_or_default();
-    let exceeds_teams = match intersect(query.assets.visible_teams.clone(), deciding) {
-        Some(teams) => reaches_other_teams(cx, caller, teams, scope, &proposal).await?,
-        None => false,
-    };
-    if exceeds_teams {
-        proposal.covered = proposal.selected.clone();
-        let text = "This decision would cover assets outside the teams in which you may decide. \
-                    Select only the findings of those teams, and use the scope 'asset'. For an image that is also in \
-                    another team's repository, filter by your repository and use the scope 'repository'.";
-        warnings.push(text.to_owned());
-    }
-    Ok(Draft { query, scope, proposal, warnings, pending_count: coverage.pending, exceeds_teams })
-}
-
-/// A shared repository counts even if the other team's assets lack the findings, because the
-/// decision would cover their later versions.
-async fn reaches_other_teams(
-    cx: &Context,
-    caller: &Identity,
-    teams: Vec<String>,
-    scope: Scope,
-    proposal: &Proposal,
-) -> Result<bool, AppError> {
-    if proposal.covered.teams.iter().any(|team| !teams.contains(team)) {
-        return Ok(true);
-    }
-    match scope {
-        // The decision would also apply under the names in the repositories of other teams.
-        Scope::Asset => {
-            Ok(proposal.shared_teams.iter().any(|it| it != NO_TEAM && !teams.contains(it)))
-        }
-        Scope::Account => Ok(true),
-        Scope::Repository | Scope::Team => {
-            let own = cx.team_assets(&caller.account, teams).await?;
-            let repositories = proposal.coverage.places.clone();
-            Ok(cx.system().estate().has_other_assets(&caller.account, own, repositories).await?)
-        }
-    }
-}
-
-async fn preview_decision(
-    cx: &Context,
-    caller: &Identity,
-    PreviewDecision { body }: PreviewDecision,
-) -> Result<api::DecisionPreview, AppError> {
-    let settings = cx.handle().read(|view| triage::settings(view, &caller.account))?;
-    let needs_approval = settings.requires_approval && closes_findings(body.action);
-    let Draft { query, proposal, warnings, .. } = draft(cx, caller, body).await?;
-    let has_inventory = !query.assets.containers.is_empty();
-    Ok(api::DecisionPreview {
-        selected: to_summary(summarize(&proposal.selected, 0)),
-        covered: to_summary(summarize(&proposal.covered, 0)),
-        running_asset_count: has_inventory.then_some(proposal.covered.running_count),
-        container_count: has_inventory.then_some(proposal.covered.container_count),
-        blocked_asset_count: proposal.covered.blocked_count,
-        needs_approval,
-        warnings,
-        token: token::of(&proposal.selected.vulnerabilities),
-    })
 }
 
 async fn create_decision(
@@ -357,7 +218,7 @@ async fn get_decision(
         Some(_) => Vec::new(),
         None => cx.system().matcher().covered_repositories(&row).await?,
     };
-    Ok(api::Decision { repositories, ..to_decision(row, cx.now()) })
+    Ok(api::Decision { repositories, ..describe(cx, row)? })
 }
 
 async fn edit_decision(
@@ -366,15 +227,29 @@ async fn edit_decision(
     EditDecision { id, body }: EditDecision,
 ) -> Result<api::Decision, AppError> {
     let api::EditRequest { revision, reason, expires_at } = body;
-    let (account, terms) = (caller.account.clone(), parse_terms(&reason, expires_at.as_deref())?);
-    check_present_teams(cx, caller, id).await?;
-    change(cx, caller, Change::Edit { account, id, revision, terms }).await
+    edit(cx, caller, id, revision, parse_terms(&reason, expires_at.as_deref())?).await
+}
+
+pub(super) async fn edit(
+    cx: &Context,
+    caller: &Identity,
+    id: u64,
+    revision: u32,
+    terms: Terms,
+) -> Result<api::Decision, AppError> {
+    check_present_teams(cx, caller, id, Permission::UpdateVulnAnnotation).await?;
+    change(cx, caller, Change::Edit { account: caller.account.clone(), id, revision, terms }).await
 }
 
 /// Refuses to extend a decision whose assets have since moved to a team outside the caller's role.
 /// The state checks only the teams at the time of the decision.
-async fn check_present_teams(cx: &Context, caller: &Identity, id: u64) -> Result<(), AppError> {
-    let limit = cx.team_limit(caller, Permission::UpdateVulnAnnotation)?;
+async fn check_present_teams(
+    cx: &Context,
+    caller: &Identity,
+    id: u64,
+    permission: Permission,
+) -> Result<(), AppError> {
+    let limit = cx.team_limit(caller, permission)?;
     let row = cx.handle().read(|view| state::get(view, &caller.account, id))?;
     let row = row.filter(|row| is_within(row, &limit));
     let Some((row, teams)) = row.zip(limit) else { return Ok(()) };
@@ -395,10 +270,25 @@ async fn review_decision(
     ReviewDecision { id, body }: ReviewDecision,
 ) -> Result<api::Decision, AppError> {
     let api::ReviewRequest { revision, approve: is_approved, comment } = body;
+    review(cx, caller, id, revision, is_approved, comment).await
+}
+
+pub(super) async fn review(
+    cx: &Context,
+    caller: &Identity,
+    id: u64,
+    revision: u32,
+    is_approved: bool,
+    comment: String,
+) -> Result<api::Decision, AppError> {
     let account = caller.account.clone();
     if is_approved {
-        check_present_teams(cx, caller, id).await?;
+        check_present_teams(cx, caller, id, Permission::ApproveVulnAnnotation).await?;
+
+        let row = cx.handle().read(|view| state::get(view, &account, id))?;
+        check_approver(cx, caller, &row.as_ref().map(requesters).unwrap_or_default())?;
     }
+
     change(cx, caller, Change::Review { account, id, revision, is_approved, comment }).await
 }
 
@@ -410,13 +300,19 @@ async fn revoke_decision(
     change(cx, caller, Change::Revoke { account: caller.account.clone(), id }).await
 }
 
+/// Another user's edit of a pending decision does not make its creator a second user.
+fn requesters(row: &Decision) -> Vec<&str> {
+    let creator = Some(&row.created_by).filter(|_| row.status == Status::Pending);
+    row.request.iter().map(|request| &request.by).chain(creator).map(String::as_str).collect()
+}
+
 async fn change(
     cx: &Context,
     caller: &Identity,
     change: Change,
 ) -> Result<api::Decision, AppError> {
     match cx.change(caller.caller(), change).await? {
-        Answer::Decision(row) => Ok(to_decision(*row, cx.now())),
+        Answer::Decision(row) => describe(cx, *row),
         Answer::Done => Err(AppError::unexpected("a decision")),
     }
 }

@@ -21,7 +21,7 @@ use kedge_artifact::advisory::SeverityRank;
 use kedge_artifact::enrichment::KEV_MISSING_TEXT;
 use kedge_model::decision::Action;
 use kedge_state::row::StateError;
-use kedge_state::source;
+use kedge_state::{build, source};
 
 /// Maximum number of causes that the warning about incomplete assets lists.
 const GAPS_LISTED_MAX: usize = 5;
@@ -57,6 +57,10 @@ pub(crate) async fn page(
     let rows = cx.handle().read(|view| {
         let convert = |row: &FindingRow| {
             let mut converted = to_row(row, &query.assets, list.has_kev_data);
+            if let Some(decision) = converted.ticket {
+                converted.ticket_issue = super::tickets::issue(view, &reader.account, decision)?;
+            }
+
             let asset = &mut converted.asset;
             if !asset.current && asset.kind != api::AssetKind::Image {
                 let last = source::verdicts(view, &reader.account, &asset.id, 1)?.pop();
@@ -79,8 +83,29 @@ pub(crate) async fn page(
         warnings: warnings(&list),
         base_images: page.bases.iter().map(|row| to_base(row, list.has_kev_data)).collect(),
         base_image_count: page.base_count,
+        superseded_count: superseded_count(cx, reader, query).await?,
         generation: list.generation.unwrap_or_default(),
     })
+}
+
+/// Counts the superseded builds that a search of the current assets omits.
+async fn superseded_count(
+    cx: &Context,
+    reader: &Reader,
+    mut query: FindingQuery,
+) -> Result<u64, AppError> {
+    let is_search = query.findings.text.is_some() || !query.findings.vulnerabilities.is_empty();
+    let AssetFilter { include_older, only_superseded, ids, .. } = &query.assets;
+    let is_current = !include_older && !only_superseded && ids.is_empty();
+
+    let settings = cx.handle().read(|view| build::settings(view, &reader.account))?;
+    if !(is_search && is_current && settings.is_some_and(|settings| settings.is_enabled)) {
+        return Ok(0);
+    }
+
+    query.assets.only_superseded = true;
+    let query = FindingQuery { limit: 0, is_newer_tag: None, ..query.regrouped(Grouping::Asset) };
+    Ok(cx.system().estate().findings(&reader.account, query).await?.page.row_count)
 }
 
 /// With `absent_from`, no query could list the findings that a newer base removes.
@@ -130,7 +155,7 @@ pub(super) fn warnings(list: &FindingList) -> Vec<String> {
     warnings
 }
 
-pub(super) fn coverage_warnings(coverage: &AssetCoverage) -> Vec<String> {
+pub(crate) fn coverage_warnings(coverage: &AssetCoverage) -> Vec<String> {
     let assets = |count: u64| if count == 1 { "1 asset".into() } else { format!("{count} assets") };
     let mut warnings = Vec::new();
     if coverage.assets == 0 {
@@ -221,6 +246,7 @@ fn to_row(row: &FindingRow, filter: &AssetFilter, has_kev_data: bool) -> api::Fi
         closed_until: closed_by.and_then(|it| it.row.terms.expires_at),
         assignee,
         ticket: row.ticket.as_ref().map(|it| it.row.id),
+        ticket_issue: None,
         origin: to_origin(row.origin),
         teams: row.teams.clone(),
         first_seen: first_seen.map(|it| it.at().into()),

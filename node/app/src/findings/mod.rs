@@ -6,7 +6,7 @@
 //! `vex` can suppress the resulting findings. `checks` evaluates images against `policies`, and
 //! `fix_plan` lists the changes that make an asset pass. `fixes` puts them in messages.
 //! `decisions`, `teams` and `triage` act on the list, `notices` sends messages about it, and `upkeep`
-//! is their background task.
+//! is their background task. `tickets` follow their findings, and `waivers` lists all that hide one.
 //! `signatures` has the signers that policies trust.
 //! `alerts` and `actions` track the response to a `stop` verdict.
 
@@ -26,10 +26,12 @@ pub(crate) mod search;
 pub(crate) mod signatures;
 pub(crate) mod summary;
 pub(crate) mod teams;
+mod tickets;
 mod triage;
 mod upkeep;
 pub(crate) mod vex;
 pub(crate) mod vulnerabilities;
+pub(crate) mod waivers;
 
 pub(crate) use upkeep::State;
 
@@ -64,6 +66,7 @@ pub(crate) fn handlers() -> Vec<Handler> {
         vex::handlers().into_vec(),
         vulnerabilities::anchore::handlers().into_vec(),
         vulnerabilities::kedge::handlers().into_vec(),
+        waivers::handlers().into_vec(),
     ];
     modules.into_iter().flatten().collect()
 }

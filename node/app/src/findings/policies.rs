@@ -147,6 +147,17 @@ async fn put_policy(
     policy_view(cx, *policy, true).await
 }
 
+/// Saves a new version of an existing policy.
+pub(super) async fn replace_document(
+    cx: &Context,
+    caller: &Identity,
+    document: PolicyDocument,
+) -> Result<(), AppError> {
+    let policy = store_document(cx, document).await?;
+    let put = PutPolicy { account: caller.account.clone(), policy, create: false, active: None };
+    put_policy(cx, caller, put).await.map(drop)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

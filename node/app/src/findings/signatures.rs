@@ -2,6 +2,7 @@
 
 use crate::assets::images::existing_image;
 use crate::error::AppError;
+use crate::findings::waivers::approval;
 use crate::handler::Handlers;
 use crate::identity::Identity;
 use crate::{Context, blocking};
@@ -17,7 +18,8 @@ use kedge_model::image::Image;
 use kedge_model::message;
 use kedge_model::permission::Permission;
 use kedge_model::rejection::{Rejection, RejectionCode};
-use kedge_model::signature::{Answer, Change, LEVEL, TrustedKinds};
+use kedge_model::signature::{Answer, Change, LEVEL, TrustedKinds, TrustedSigner};
+use kedge_model::waiver::WaiverId;
 use kedge_policy::{Action, Evaluation};
 use kedge_signature::{key_fingerprint, validate_signer};
 use kedge_state::signature::StoredSigner;
@@ -131,7 +133,41 @@ async fn put_signer(
         return Err(AppError::unexpected("a signer"));
     };
     update_images(cx);
-    to_api(cx, StoredSigner { row: *row, kinds }).await
+
+    let pending_approval =
+        approval::pending(cx, &caller.account, &WaiverId::Signer(row.name.clone()))?;
+    Ok(Signer { pending_approval, ..to_api(cx, StoredSigner { row: *row, kinds }).await? })
+}
+
+/// Keeps a signer's other kinds of attachment, because policies may require its signatures.
+pub(super) async fn distrust_for_vex(
+    cx: &Context,
+    caller: &Identity,
+    name: String,
+) -> Result<(), AppError> {
+    cx.allow(caller, Permission::UpdatePolicy)?;
+    let account = caller.account.clone();
+    let known = cx.handle().read(|view| signature::signer(view, &account, &name))?;
+
+    let change = match known {
+        Some(StoredSigner { row, kinds }) => {
+            let mut kinds =
+                kinds.unwrap_or_else(|| TrustedKinds(attestation::Kind::SIGNABLE.to_vec()));
+            kinds.0.retain(|kind| *kind != attestation::Kind::Vex);
+
+            let TrustedSigner { method, trusted_root, .. } = row;
+            if kinds.0.is_empty() {
+                Change::DeleteSigner { account, name }
+            } else {
+                Change::PutLimitedSigner { account, name, method, trusted_root, kinds }
+            }
+        }
+        None => Change::DeleteSigner { account, name },
+    };
+
+    cx.change(caller.caller(), change).await?;
+    update_images(cx);
+    Ok(())
 }
 
 /// A policy never prevents the deletion, because the key may be compromised.
@@ -154,7 +190,7 @@ async fn delete_signer(
 }
 
 /// Starts the background work now if this node is the leader.
-fn update_images(cx: &Context) {
+pub(super) fn update_images(cx: &Context) {
     let _ = cx.system().tasks().run_now("check_signatures");
 }
 

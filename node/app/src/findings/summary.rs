@@ -6,7 +6,9 @@ use crate::findings::list::{Reader, to_finding_counts};
 use crate::findings::search::anchore::to_search_coverage;
 use crate::handler::Handlers;
 use crate::identity::Identity;
+use kedge_actors::estate::finding_list::Movements;
 use kedge_actors::estate::{self, ImageFilter, Order, PackageFilter};
+use kedge_api::kedge::summary::FindingChanges;
 use kedge_api::kedge::summary::{
     AnalysisCounts, DayList, DaySummary, GetSummary, ListDays, Operations, Summary, VerdictCounts,
 };
@@ -14,6 +16,7 @@ use kedge_artifact::time::Timestamp;
 use kedge_model::day::Day;
 use kedge_model::evaluation::Action;
 use kedge_model::image::AnalysisState;
+use kedge_model::ledger::Movement;
 use kedge_model::tokens::AccountName;
 
 const DAY_MS: i64 = 86_400_000;
@@ -58,7 +61,9 @@ async fn count_team_images(
     teams: Vec<String>,
     summary: &mut estate::Summary,
 ) -> Result<(), AppError> {
-    let only = Some(cx.team_images(account, teams).await?);
+    let current =
+        cx.system().estate().select_assets(account, cx.team_assets(account, teams).await?).await?;
+    let only: Option<Vec<_>> = Some(current.iter().map(|asset| asset.digest).collect());
     let total = |analysis, verdict| {
         let filter =
             ImageFilter { analysis, verdict, only: only.clone(), ..ImageFilter::default() };
@@ -79,7 +84,55 @@ async fn count_team_images(
 }
 
 async fn list_days(cx: &Context, caller: &Identity, _: ListDays) -> Result<DayList, AppError> {
-    Ok(DayList { days: days(cx, &caller.account)? })
+    let week = week(cx, &Reader::of_caller(cx, caller).await?).await?;
+    let changes = week.map(|week| week.changes(&week.movements.total()));
+    Ok(DayList { days: days(cx, &caller.account)?, changes })
+}
+
+/// The movements of the last seven days, or of as many as were recorded.
+pub(crate) struct Week {
+    pub(crate) movements: Movements,
+    is_full: bool,
+}
+
+impl Week {
+    pub(crate) const fn changes(&self, movement: &Movement) -> FindingChanges {
+        let Movement {
+            opening,
+            opened,
+            fixed,
+            accepted,
+            superseded,
+            deleted,
+            reassessed,
+            transferred,
+        } = *movement;
+        FindingChanges {
+            since: self.movements.since,
+            full_week: self.is_full,
+            opening,
+            opened,
+            closed: movement.closed(),
+            fixed,
+            accepted,
+            superseded,
+            deleted,
+            reassessed,
+            transferred,
+            closing: movement.closing(),
+        }
+    }
+}
+
+/// The ledger covers all assets, so a reader who sees only some of them gets `None`.
+pub(crate) async fn week(cx: &Context, reader: &Reader) -> Result<Option<Week>, AppError> {
+    if !reader.sees_all_assets(cx) {
+        return Ok(None);
+    }
+
+    let start = cx.now().plus_ms(-7 * DAY_MS);
+    let movements = cx.system().estate().movements(&reader.account, &reader.assets, start).await?;
+    Ok(movements.map(|movements| Week { is_full: movements.since <= start, movements }))
 }
 
 /// Returns the daily counts, newest first.

@@ -1,8 +1,11 @@
-//! The leader's background task for triage. It ends decisions, announces new findings to teams and
-//! saved views, and records first-seen times.
+//! The leader's background task for triage. It announces new findings to teams and saved views, records
+//! first-seen times, requests reviews of accepted risks, and updates tickets.
+
+mod reviews;
 
 use super::list::Reader;
 use super::notices::{self, Text};
+use super::tickets;
 use crate::Context;
 use crate::error::AppError;
 use crate::limits::{BROKEN_VIEW_INTERVAL, TRIAGE_INTERVAL, TRIAGE_PAUSE_FACTOR, TRIAGE_PAUSE_MAX};
@@ -13,8 +16,8 @@ use kedge_model::first_seen::Update;
 use kedge_model::limits::{SIGHTING_UPDATES_MAX, SIGHTINGS_PER_PAGE, TOPIC_RESOURCES_MAX};
 use kedge_model::tokens::{AccountName, Caller};
 use kedge_model::triage::{LEVEL, NEW_FINDINGS_EVENT, Notice, SavedView};
-use kedge_model::{decision, first_seen, triage};
-use kedge_state::{account, team, version};
+use kedge_model::{first_seen, triage};
+use kedge_state::{account, ledger, team, version};
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -56,12 +59,12 @@ async fn run(cx: &Context) -> Result<(), AppError> {
             continue;
         }
         // A failure in one account or step must not stop the others.
-        let settled = settle_decisions(cx, &account).await;
         let recorded = record_sightings(cx, &account).await;
         if recorded.is_err() {
             cx.system().estate().reset_sightings(&account).await;
         }
-        let pause = match settled.and(recorded) {
+        let followed = follow_findings(cx, &account).await;
+        let pause = match recorded.and(followed) {
             Ok(()) => (began.elapsed() * TRIAGE_PAUSE_FACTOR).min(TRIAGE_PAUSE_MAX),
             Err(error) => {
                 tracing::warn!(%account, %error, "failed to update triage data, retrying");
@@ -77,26 +80,17 @@ fn node(cx: &Context) -> Caller {
     Caller::Node(cx.system().node())
 }
 
-async fn settle_decisions(cx: &Context, account: &AccountName) -> Result<(), AppError> {
-    let now = cx.system().guarded_now()?;
-    let owner = account.clone();
-    let read =
-        move |it: &kedge_cluster::Handle| it.read(|view| kedge_state::decision::list(view, &owner));
-    for mut row in cx.read_blocking(read).await? {
-        let (account, id) = (account.clone(), row.id);
-        if kedge_state::decision::is_expiry_due(&row, now) {
-            let change = decision::Change::CheckExpiry { account: account.clone(), id };
-            if let decision::Answer::Decision(changed) = cx.change(node(cx), change).await? {
-                row = *changed;
-            }
-        }
-        if !row.is_settled {
-            // Only settled decisions are deleted after their retention.
-            cx.change(node(cx), decision::Change::Settle { account, id, revision: row.revision })
-                .await?;
-        }
+/// Runs the steps that need only the current findings.
+async fn follow_findings(cx: &Context, account: &AccountName) -> Result<(), AppError> {
+    let reader = Reader::of_account(cx, account).await?;
+    let reopened = reviews::announce_reopened(cx, &reader).await;
+    let followed = tickets::follow(cx, &reader).await;
+
+    // The hourly task continues the ledger, which should cover a new account's first hour too.
+    if cx.handle().read(|view| ledger::baseline(view, account))?.is_none() {
+        cx.system().estate().advance_ledger(account, &reader.assets).await?;
     }
-    Ok(())
+    reopened.and(followed)
 }
 
 async fn record_sightings(cx: &Context, account: &AccountName) -> Result<(), AppError> {
@@ -106,6 +100,7 @@ async fn record_sightings(cx: &Context, account: &AccountName) -> Result<(), App
         let changes = cx.system().estate().sighting_changes(account, &reader.assets).await?;
         // Announce first: after a failure, a repeated message is better than a lost one.
         announce(cx, &reader, &changes).await?;
+        reviews::request(cx, &reader, &changes).await?;
         for updates in batches(changes.updates) {
             cx.change(node(cx), first_seen::Change::Record { account: account.clone(), updates })
                 .await?;

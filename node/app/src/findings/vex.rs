@@ -2,6 +2,7 @@
 
 use crate::Context;
 use crate::error::AppError;
+use crate::findings::waivers::approval;
 use crate::handler::{Handlers, JSON, Request, Response, check_length};
 use crate::identity::Identity;
 use crate::upload::{Kind, Turn, document};
@@ -13,6 +14,7 @@ use kedge_api::kedge::vex::{
 use kedge_model::command::{self, Command, PutVex};
 use kedge_model::permission::Permission;
 use kedge_model::rejection::{Rejection, RejectionCode};
+use kedge_model::waiver::WaiverId;
 use kedge_state::vex;
 use std::sync::Arc;
 
@@ -73,7 +75,9 @@ async fn add_vex_document(
     let command::Response::Vex(document) = response else {
         return Err(AppError::unexpected("a VEX document"));
     };
-    Ok(to_api(*document, Some(summary)))
+
+    let pending_approval = approval::pending(cx, &caller.account, &WaiverId::Vex(name))?;
+    Ok(VexDocument { pending_approval, ..to_api(*document, Some(summary)) })
 }
 
 /// Parses a document, stores it as a blob, and returns the command that adds it to the account.
@@ -135,5 +139,6 @@ fn to_api(document: kedge_model::vex::VexDocument, summary: Option<Summary>) -> 
         digest: document.document,
         last_updated: document.last_updated,
         added_by: document.added_by,
+        pending_approval: None,
     }
 }

@@ -5,6 +5,7 @@
 //! `vulnerability_report` converts findings for the Anchore API.
 
 pub(super) mod anchore;
+mod export;
 pub(super) mod kedge;
 mod results;
 mod vulnerability_report;

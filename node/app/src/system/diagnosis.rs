@@ -392,6 +392,7 @@ pub(crate) async fn diagnose(cx: &Context, caller: &Identity) -> Result<Vec<Find
     let mut findings = run(&facts);
     findings.push(reach::check_integration_keys(cx)?);
     findings.extend(administrators::check(cx)?);
+    findings.extend(crate::findings::waivers::approval::check_vex_exemption(cx)?);
     findings.extend(super::workers::check(cx)?);
     findings.extend(documents::check(&cx.handle().peer_blobs().status()));
     findings.extend(growth);

@@ -24,11 +24,7 @@ const READER_BUTTONS: &[(&str, &str)] = &[
 ];
 
 /// Forms that no link offers to a read-only user, but that a shared address can open.
-const UNLINKED: &[&str] = &[
-    "/console/findings/triage",
-    "/console/exceptions/new?vulnerability=CVE-2030-0001",
-    "/console/notifications?add=webhook",
-];
+const UNLINKED: &[&str] = &["/console/findings/triage", "/console/notifications?add=webhook"];
 
 async fn submit(node: &TestNode, path: &str, fields: &[(&str, &str)]) -> String {
     let answer = node.admin.submit(&format!("/console{path}"), fields).await;
@@ -117,13 +113,14 @@ async fn a_read_only_user_is_offered_no_changes() {
         ("/applications/", "take"),
         ("/archive", "delete_rule"),
         ("/decisions/1", "revoke"),
-        ("/exceptions", "delete-exception"),
-        ("/exceptions/new", "accept"),
+        ("/builds", "enable"),
         ("/findings/triage", "confirm"),
         ("/relationships", "add"),
         ("/sources/", "delete"),
         ("/stig", "add"),
         ("/teams?team=shop", "save-team"),
+        ("/waivers", "revoke"),
+        ("/waivers/exception", "renew"),
     ] {
         let mut matching = offered.iter().filter(|(path, _)| path.contains(part));
         let is_offered = matching.any(|(_, buttons)| buttons.iter().any(|own| own == button));
@@ -159,14 +156,14 @@ async fn a_duplicate_registry_points_to_the_existing_entry() {
 }
 
 #[tokio::test]
-async fn a_team_role_is_offered_triage_but_no_account_exceptions() {
+async fn a_team_role_is_offered_triage_but_no_account_settings() {
     let (node, _registry) = node_with_assets().await;
     populate(&node).await;
     let user = add_reader(&node).await;
     let member = json!({"username": "dan", "role": "read-write"});
     let added = node.admin.post("/kedge/v1/teams/shop/members", &member).await;
     assert!(added.status.is_success(), "{}", added.text);
-    let pages = UNLINKED.iter().chain(&["/console/exceptions"]).map(|it| (*it).to_owned());
+    let pages = UNLINKED.iter().chain(&["/console/builds"]).map(|it| (*it).to_owned());
     let offered = changes(&user, &pages.collect()).await;
     assert_eq!(offered.into_keys().collect::<Vec<_>>(), ["/findings/triage"]);
 }

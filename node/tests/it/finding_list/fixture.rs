@@ -9,7 +9,7 @@ use std::fs;
 
 /// Strong enough for the password check of the native API.
 const PASSWORD: &str = "x7#Kq9!vTz2m";
-const KEV: &str =
+pub(super) const KEV: &str =
     "mirror/www.cisa.gov/sites/default/files/feeds/known_exploited_vulnerabilities.json";
 
 /// The IDs of each vulnerability that an asset can have, and its EPSS score. The first ID is the

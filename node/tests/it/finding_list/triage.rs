@@ -9,12 +9,12 @@ use serde_json::{Value, json};
 
 const DECISIONS: &str = "/kedge/v1/decisions";
 
-fn accept(filter: &str, scope: &str) -> Value {
+pub(super) fn accept(filter: &str, scope: &str) -> Value {
     json!({"selection": {"filter": filter}, "action": "accept", "scope": scope, "reason": "isolated"})
 }
 
 impl Fixture {
-    async fn decide(&self, request: &Value) -> Value {
+    pub(super) async fn decide(&self, request: &Value) -> Value {
         post(&self.node.admin, DECISIONS, request).await
     }
 
@@ -22,12 +22,12 @@ impl Fixture {
         self.list(query).await["finding_count"].as_u64().unwrap()
     }
 
-    async fn set_rules(&self, rules: Value) {
+    pub(super) async fn set_rules(&self, rules: Value) {
         put(&self.node.admin, "/kedge/v1/team-rules", &json!({"rules": rules})).await;
     }
 
     /// Adds a webhook on the test's own registry, which refuses messages but is a valid receiver.
-    async fn add_endpoint(&self, name: &str) -> String {
+    pub(super) async fn add_endpoint(&self, name: &str) -> String {
         let url = format!("http://{}/hook", self.registry.host());
         let request = json!({"kind": "webhook", "selectors": [],
             "configuration": {"description": name, "url": url}});
@@ -35,7 +35,7 @@ impl Fixture {
     }
 
     /// Waits until an endpoint has this many messages, and returns them as text, newest first.
-    async fn messages(&self, endpoint: &str, count: usize) -> Vec<String> {
+    pub(super) async fn messages(&self, endpoint: &str, count: usize) -> Vec<String> {
         let path = format!("/kedge/v1/notifications/messages?endpoint={endpoint}");
         let has_all = |page: &Value| page["messages"].as_array().unwrap().len() >= count;
         let page = self.node.admin.until(&path, has_all).await;

@@ -221,8 +221,11 @@ struct StalledFiles(Vec<PathBuf>);
 
 impl StalledFiles {
     fn new(paths: Vec<PathBuf>) -> Self {
-        paths.iter().for_each(|path| fs::remove_file(path).unwrap());
-        assert!(Command::new("mkfifo").args(&paths).status().unwrap().success());
+        for path in &paths {
+            fs::remove_file(path).unwrap();
+            assert!(Command::new("mkfifo").arg(path).status().unwrap().success());
+        }
+
         Self(paths)
     }
 }
@@ -242,12 +245,17 @@ async fn during_a_slow_update_the_list_has_the_previous_findings_and_a_warning()
     let mut estate = Estate::start().await;
     estate.store_table().await;
     estate.fixture.node.stop().await;
+
+    // The update needs the linked code of Go programs, and so waits for their cached SBOMs. A
+    // statement names the first image, so every list needs its SBOM.
+    let needed = estate.cache_files_with(&estate.images[0]);
+    let mut sboms = estate.cache_files_with("site-packages");
+    sboms.retain(|path| !needed.contains(path));
+    let stalled = StalledFiles::new(sboms);
     estate.fixture.node.restart().await;
     let before = estate.list("vulnerability=GO-2031-0001").await;
     assert_eq!(before["finding_count"], 4);
 
-    // The update needs the linked code of Go programs, and so waits for their cached SBOMs.
-    let stalled = StalledFiles::new(estate.cache_files_with("site-packages"));
     estate.change_go_advisory("1.0", "linux");
     let admin = &estate.fixture.node.admin;
     let observe = async {

@@ -35,6 +35,13 @@ impl Scenario {
 
         for index in 0..world.images.len() {
             let Some(verdict) = world.worst_verdict(index) else { continue };
+            if world.is_superseded(index) {
+                answers.insert(format!("verdict of image {index}"), Value::Null);
+                answers.insert(format!("alert of image {index}"), json!(false));
+                answers.insert(format!("findings of {index}"), json!([]));
+                continue;
+            }
+
             answers.insert(format!("verdict of image {index}"), json!(verdict.word()));
             answers.insert(format!("verdict under name of {index}"), json!(verdict.word()));
             let mut tags = world.current_names(index).into_iter();
@@ -118,6 +125,7 @@ impl Scenario {
         loop {
             // This only shortens the wait for the next pass.
             for node in &self.nodes {
+                node.node().system().tasks().run_now("supersede_builds");
                 node.node().system().tasks().run_now("reconcile_verdicts");
             }
             poll.reset();

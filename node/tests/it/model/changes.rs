@@ -1,7 +1,7 @@
 //! Random changes. Each updates the world and sends the matching requests.
 
 use super::world::{
-    Advisory, Asset, FIXED_VERSION, Name, PACKAGES, Policy, REPOSITORIES, SOURCE_HOST,
+    Advisory, Asset, FIXED_VERSION, Hiding, Name, PACKAGES, Policy, REPOSITORIES, SOURCE_HOST,
     SOURCE_REPOSITORY, Scope, TAGS, Waiver,
 };
 use super::{Scenario, documents, text};
@@ -32,10 +32,16 @@ enum Change {
     Release,
     PassTime,
     Restart,
+    /// Adds a build that replaces a tag `1.1`.
+    AddNewerBuild,
+    ToggleSuperseding,
+    TogglePin,
+    ToggleApproval,
+    Review,
 }
 
 /// A change that is listed twice is twice as likely.
-const CHANGES: [Change; 20] = [
+const CHANGES: [Change; 27] = [
     Change::AddImage,
     Change::Retag,
     Change::Retag,
@@ -56,6 +62,13 @@ const CHANGES: [Change; 20] = [
     Change::PassTime,
     Change::PassTime,
     Change::Restart,
+    Change::AddNewerBuild,
+    Change::AddNewerBuild,
+    Change::ToggleSuperseding,
+    Change::TogglePin,
+    Change::ToggleApproval,
+    Change::Review,
+    Change::Review,
 ];
 
 impl Scenario {
@@ -66,6 +79,11 @@ impl Scenario {
         use Change::{AddImage, AddSource, Release, Retag, Run};
         for change in [AddImage, AddImage, Retag, AddSource, Run, Release] {
             self.apply(change).await;
+        }
+        for change in [Change::ToggleSuperseding, Change::ToggleApproval] {
+            if self.below(3) > 0 {
+                self.apply(change).await;
+            }
         }
         self.compare_lists().await;
     }
@@ -78,7 +96,26 @@ impl Scenario {
     async fn apply(&mut self, change: Change) {
         self.log.push(format!("{change:?}"));
         match change {
-            Change::AddImage => self.add_image().await,
+            Change::AddImage => {
+                let image = self.add_image();
+                self.tag(image).await;
+            }
+            Change::AddNewerBuild => {
+                let repository = self.pick(&REPOSITORIES).unwrap();
+                for tag in ["1.1", "1.2"] {
+                    let image = self.add_image();
+                    self.tag_as(image, Name { repository, tag }).await;
+                }
+            }
+            Change::ToggleSuperseding => {
+                self.world.supersedes ^= true;
+                let settings = json!({"supersede": self.world.supersedes});
+                self.note(settings.to_string());
+                self.send(Method::PUT, "/kedge/v1/build-settings", Some(&settings)).await;
+            }
+            Change::TogglePin => self.toggle_pin().await,
+            Change::ToggleApproval => self.toggle_approval().await,
+            Change::Review => self.review().await,
             Change::Retag => {
                 let image = self.below(self.world.images.len());
                 self.tag(image).await;
@@ -114,7 +151,7 @@ impl Scenario {
         }
     }
 
-    fn note(&mut self, detail: String) {
+    pub(super) fn note(&mut self, detail: String) {
         self.log.last_mut().unwrap().push_str(&format!(" {detail}"));
     }
 
@@ -148,7 +185,7 @@ impl Scenario {
         (advisory, if self.random.coin() { advisory.id() } else { advisory.cve() })
     }
 
-    async fn add_image(&mut self) {
+    fn add_image(&mut self) -> usize {
         let packages = self.pick_packages();
         let index = self.world.images.len();
         let image = Some(Arc::new(documents::image(&packages, index)));
@@ -160,12 +197,29 @@ impl Scenario {
             image,
             names: BTreeSet::new(),
         });
-        self.tag(index).await;
+        index
+    }
+
+    async fn toggle_pin(&mut self) {
+        let (_, image) = self.pick_tag();
+        self.note(format!("image {image}"));
+
+        let path = format!("/kedge/v1/images/{}/pin", self.world.images[image].id);
+        if self.world.pinned.remove(&image) {
+            return self.delete(&path).await;
+        }
+        self.world.pinned.insert(image);
+        self.send(Method::PUT, &path, Some(&json!({}))).await;
     }
 
     async fn tag(&mut self, index: usize) {
         let repository = self.pick(&REPOSITORIES).unwrap();
-        let name = Name { repository, tag: self.pick(&TAGS).unwrap() };
+        let tag = self.pick(&TAGS).unwrap();
+        self.tag_as(index, Name { repository, tag }).await;
+    }
+
+    async fn tag_as(&mut self, index: usize, name: Name) {
+        let repository = name.repository;
         self.note(format!("image {index} as {repository}:{}", name.tag));
 
         let image = self.world.images[index].image.as_ref().unwrap();
@@ -230,13 +284,6 @@ impl Scenario {
         self.send(Method::PUT, &format!("{path}?active=true"), Some(&record)).await;
     }
 
-    fn add_waiver(&mut self, waiver: Waiver) {
-        self.note(format!("{waiver:?}"));
-        // An exception replaces an earlier one with the same subject.
-        self.world.waivers.retain(|known| known.path != waiver.path);
-        self.world.waivers.push(waiver);
-    }
-
     async fn add_vex(&mut self) {
         let (advisory, vulnerability) = self.pick_id();
         let name = format!("triage-{}", self.log.len());
@@ -244,7 +291,8 @@ impl Scenario {
         self.post(&format!("/kedge/v1/vex?name={name}"), &document).await;
 
         let path = format!("/kedge/v1/vex/{name}");
-        self.add_waiver(Waiver { vulnerability, scope: Scope::Account, expires: None, path });
+        let waiver = Waiver { vulnerability, scope: Scope::Account, expires: None, path };
+        self.request(format!("vex:{name}"), Hiding::Waiver(waiver));
     }
 
     async fn add_exception(&mut self) {
@@ -267,10 +315,14 @@ impl Scenario {
         let expires = Some(self.pick_hour()).filter(|_| self.random.coin());
         let request = json!({"subject": subject, "reason": "not reachable",
             "expires_at": expires.map(|hour| self.expiry(hour))});
+        if self.world.requires_approval {
+            let refused = self.admin().post("/kedge/v1/exceptions", &request).await;
+            return assert!(refused.status.is_client_error(), "{:#?}", self.log);
+        }
         let added = self.post("/kedge/v1/exceptions", &request).await;
 
         let path = format!("/kedge/v1/exceptions/{}", text(&added["id"]));
-        self.add_waiver(Waiver { vulnerability, scope, expires, path });
+        self.request(path.clone(), Hiding::Waiver(Waiver { vulnerability, scope, expires, path }));
     }
 
     async fn add_decision(&mut self) {
@@ -294,7 +346,8 @@ impl Scenario {
         let added = self.post("/kedge/v1/decisions", &request).await;
 
         let path = format!("/kedge/v1/decisions/{}", added["id"]);
-        self.add_waiver(Waiver { vulnerability, scope, expires, path });
+        let waiver = Waiver { vulnerability, scope, expires, path };
+        self.request(format!("decision:{}", added["id"]), Hiding::Waiver(waiver));
     }
 
     async fn delete_waiver(&mut self) {
@@ -320,7 +373,9 @@ impl Scenario {
                 "field_matches": [{"field_name": "package", "field_value": package}]},
             "replace": [{"field_name": "version", "field_value": FIXED_VERSION}]});
         let added = self.post("/v2/corrections", &request).await;
-        self.world.corrections.push((package, format!("/v2/corrections/{}", text(&added["uuid"]))));
+        let id = text(&added["uuid"]);
+        let path = format!("/v2/corrections/{id}");
+        self.request(format!("correction:{id}"), Hiding::Correction(package, path));
     }
 
     async fn report_running(&self) {
@@ -341,6 +396,7 @@ impl Scenario {
         let member = format!("{}@{}", self.world.full(name), self.world.images[image].id);
         let path = format!("/kedge/v1/applications/shop/versions/{version}/artifacts");
         self.post(&path, &json!({"images": [member]})).await;
+        self.world.released.insert(image);
         self.world.release = Some((version, name, image));
     }
 }

@@ -10,7 +10,8 @@ pub(super) const FIXED_VERSION: &str = "2.0";
 
 pub(super) const REPOSITORIES: [&str; 3] = ["staging/app", "prod/app", "tools/cli"];
 pub(super) const LENIENT_TAG: &str = "dev";
-pub(super) const TAGS: [&str; 3] = ["1", "2", LENIENT_TAG];
+/// Only `1.1` can be superseded, so it is twice as likely.
+pub(super) const TAGS: [&str; 5] = ["1.1", "1.1", "1.2", "2.0", LENIENT_TAG];
 
 pub(super) const SOURCE_HOST: &str = "git.example.com";
 pub(super) const SOURCE_REPOSITORY: &str = "acme/shop";
@@ -98,6 +99,14 @@ pub(super) struct Waiver {
     pub(super) path: String,
 }
 
+/// A change that needs approval if the account requires it.
+#[derive(Debug, Clone)]
+pub(super) enum Hiding {
+    Waiver(Waiver),
+    /// An entry of [`World::corrections`].
+    Correction(&'static str, String),
+}
+
 /// Stops high findings.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Policy {
@@ -127,6 +136,13 @@ pub(super) struct World {
     pub(super) running: Option<(Name, usize)>,
     /// The application's newest version and its member.
     pub(super) release: Option<(String, Name, usize)>,
+    /// The members of all versions.
+    pub(super) released: BTreeSet<usize>,
+    pub(super) supersedes: bool,
+    pub(super) pinned: BTreeSet<usize>,
+    pub(super) requires_approval: bool,
+    /// The changes that await approval, with the IDs of their waivers.
+    pub(super) requests: Vec<(String, Hiding)>,
 }
 
 impl World {
@@ -151,7 +167,34 @@ impl World {
             corrections: Vec::new(),
             running: None,
             release: None,
+            released: BTreeSet::new(),
+            supersedes: false,
+            pinned: BTreeSet::new(),
+            requires_approval: false,
+            requests: Vec::new(),
         }
+    }
+
+    pub(super) fn hide(&mut self, change: Hiding) {
+        match change {
+            Hiding::Waiver(waiver) => {
+                // An exception replaces an earlier one with the same subject.
+                self.waivers.retain(|known| known.path != waiver.path);
+                self.waivers.push(waiver);
+            }
+            Hiding::Correction(package, path) => self.corrections.push((package, path)),
+        }
+    }
+
+    pub(super) fn is_superseded(&self, image: usize) -> bool {
+        let is_replaced = |name: &Name| {
+            name.tag == "1.1" && self.tags.contains_key(&Name { tag: "1.2", ..*name })
+        };
+        let is_running = self.running.is_some_and(|(_, index)| index == image);
+        let is_kept = is_running || self.pinned.contains(&image) || self.released.contains(&image);
+
+        let names = self.current_names(image);
+        self.supersedes && !is_kept && !names.is_empty() && names.iter().all(is_replaced)
     }
 
     pub(super) fn full(&self, Name { repository, tag }: Name) -> String {

@@ -32,6 +32,8 @@ pub(super) const EXPLOITED: Column =
 pub(super) const OVERDUE: Column = Column::new("overdue", "Overdue").sorted_by(&["overdue"]);
 pub(super) const TEAM: Column = Column::new("team", "Team").sorted_by(&["team"]);
 
+const LAYOUT: [&str; 4] = ["sort", "limit", "offset", "group"];
+
 const TABLE: Table = Table {
     columns: &[
         Column::new("name", "Asset").sorted_by(&["name", "added"]).flexible(),
@@ -50,12 +52,16 @@ pub(super) async fn controls(visit: &Visit, noun: &str, parameters: &Parameters)
     let mut query = parameters.clone();
     query.remove("offset");
     let mut filters = query.clone();
-    filters.retain(|name, _| name != "sort" && name != "limit");
+    filters.retain(|name, _| !LAYOUT.contains(&name.as_str()));
+
+    // `kedgectl` does not group assets.
+    let mut flags = parameters.clone();
+    flags.remove("group");
     Ok(context! {
         query => Serde(query),
         filters => Serde(filters),
         teams => super::teams::names(visit).await?,
-        same_as => findings::list_command(noun, parameters),
+        same_as => findings::list_command(noun, &flags),
     })
 }
 
@@ -99,20 +105,28 @@ pub(crate) async fn show(visit: Visit) -> Content {
     let dialog = visit.query_text("add");
     let visit = visit.without("add");
     let parameters = findings::parameters(&visit)?;
+
+    // A count links to its list with a filter, and must equal the number of rows.
+    let has_filter = parameters.keys().any(|name| !LAYOUT.contains(&name.as_str()));
+    let group = visit.query("group").unwrap_or(if has_filter { "asset" } else { "repository" });
+    let query = findings::with(&parameters, &[("group", group)]);
+
     let list = ListAssets { query: ListAssetsQuery::default() };
     let (page, controls) = join!(
-        visit.client.call_with_query(list, parameters.clone().into_iter().collect()),
+        visit.client.call_with_query(list, query.into_iter().collect()),
         controls(&visit, "asset", &parameters),
     );
     let result: Value = match page {
         Ok(page) => {
             let window = window(&visit, page.row_count, page.next_offset)?;
-            let layout = TABLE.value_in_order(&visit, window, DEFAULT_ORDER);
+            let unit =
+                if group == "repository" { ["repository", "repositories"] } else { TABLE.unit };
+            let layout = Table { unit, ..TABLE }.value_in_order(&visit, window, DEFAULT_ORDER);
             context! { layout, page => Serde(page) }
         }
         Err(error) => rejection(error, &parameters)?,
     };
-    Ok(context! { dialog, controls => controls?, ..result })
+    Ok(context! { dialog, group, controls => controls?, ..result })
 }
 
 /// Redirects from the former lists of images and sources, unless one of their forms was rejected.

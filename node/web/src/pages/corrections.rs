@@ -52,8 +52,11 @@ pub(crate) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
                 replace: filled(&form, true),
                 ..Correction::default()
             };
-            visit.client.send(AddCorrection { body: correction }).await?;
-            Ok("/corrections?done=added".to_owned())
+            let added = visit.client.call(AddCorrection { body: correction }).await?;
+            Ok(super::waivers::unless_pending(
+                added.kedge_pending_approval,
+                "/corrections?done=added",
+            ))
         }
         "delete" => {
             visit.client.send(DeleteCorrectionByUuid { uuid: form.text("id").to_owned() }).await?;

@@ -28,9 +28,10 @@ const LAYOUT: [&str; 4] = ["group", "sort", "offset", "limit"];
 const FLAGS: [&str; 4] = ["exploited", "running", "fixable", "overdue"];
 
 const LEAD_ORDERS: &[&str] = &["priority", "name"];
-const VULNERABILITY: Column =
+pub(super) const VULNERABILITY: Column =
     Column::new("vulnerability", "Vulnerability").sorted_by(LEAD_ORDERS).flexible();
-const SEVERITY: Column = Column::new("severity", "Severity").sorted_by(&["severity", "epss"]);
+pub(super) const SEVERITY: Column =
+    Column::new("severity", "Severity").sorted_by(&["severity", "epss"]);
 const EXPLOITED: Column = Column::new("exploited", "Exploited");
 const SEVERITIES: Column = Column::new("severities", "Findings").sorted_by(&["findings"]);
 const AFFECTS: Column = Column::new("assets", "Affects");

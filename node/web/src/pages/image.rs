@@ -4,6 +4,7 @@
 mod annotations;
 mod changes;
 mod dependencies;
+mod finding_list;
 mod header;
 mod history;
 mod layers;
@@ -15,6 +16,7 @@ mod stig;
 pub(crate) use annotations::{act as annotate, show as annotations};
 pub(crate) use changes::show as changes;
 pub(crate) use dependencies::show as package;
+pub(crate) use finding_list::show as vulnerabilities;
 pub(crate) use history::show as history;
 pub(crate) use layers::show as layers;
 pub(crate) use raw::show as raw;
@@ -27,7 +29,6 @@ use crate::form::Form;
 use crate::limits::ROWS_MAX;
 use crate::page::{Content, PageError, Pagination, Visit, if_allowed};
 use crate::pages::{archive, fix_plan};
-use crate::severity::{Counts, SEVERITIES};
 use futures::join;
 use header::head;
 use http::StatusCode;
@@ -38,7 +39,8 @@ use kedge_api::anchore::images::{
     ImageAnalysisRequest, ImageSource, RegistryDigestSource,
 };
 use kedge_api::kedge::analyzers::GetImageAnalyzers;
-use kedge_api::kedge::findings::{ExplainVulnerability, Finding, FindingsQuery, GetImageFindings};
+use kedge_api::kedge::builds::{PinImage, PinRequest, UnpinImage};
+use kedge_api::kedge::findings::{ExplainVulnerability, FindingsQuery, GetImageFindings};
 use kedge_api::kedge::fix_plan::{FixPlanQuery, GetImageFixPlan};
 use kedge_api::kedge::running::{ListRunningImages, RunningQuery};
 use layers::PackageLayers;
@@ -93,10 +95,6 @@ fn all_findings(visit: &Visit) -> GetImageFindings {
     GetImageFindings { image_digest: digest(visit), query: FindingsQuery::default() }
 }
 
-fn counts(findings: &[Finding]) -> Serde<Counts> {
-    Serde(Counts::of(findings.iter().map(|finding| finding.severity.as_str())))
-}
-
 pub(crate) async fn plan(visit: Visit) -> Content {
     let (image, head) = head(&visit, "").await?;
     if image.analysis_status != AnalysisStatus::Analyzed {
@@ -121,41 +119,6 @@ pub(crate) async fn workloads(visit: Visit) -> Content {
     let query = RunningQuery { image_digest, history: Some(true), ..Default::default() };
     let reported = if_allowed(visit.client.call(ListRunningImages { query }).await)?;
     Ok(context! { reported => reported.map(|list| Serde(list.images)), ..head })
-}
-
-pub(crate) async fn vulnerabilities(visit: Visit) -> Content {
-    let (_, head) = head(&visit, "vulnerabilities").await?;
-    let found = visit.client.call(all_findings(&visit)).await?;
-    let all = counts(&found.findings);
-    let wanted = visit.query("q").unwrap_or_default().to_lowercase();
-    let (severity, only) = (visit.query("severity"), visit.query("only"));
-    let mut findings = found.findings;
-    if let Some(number) = layers::requested(&visit)? {
-        let sbom = GetImageSbomNativeJson { image_digest: digest(&visit) };
-        let packages = PackageLayers::of(&visit.client.call(sbom).await?);
-        findings.retain(|finding| packages.number(&finding.package.id) == Some(number));
-    }
-    findings.retain(|finding| {
-        let names = [&finding.vulnerability, &finding.package.name];
-        let ids = finding.aliases.iter().chain(names);
-        severity.is_none_or(|severity| finding.severity == severity)
-            && match only {
-                Some("fixable") => finding.fix.state == "fixed",
-                Some("exploited") => finding.kev.is_some(),
-                _ => true,
-            }
-            && ids.into_iter().any(|name| name.to_lowercase().contains(&wanted))
-    });
-    let (findings, part) = Pagination::of(&visit, findings, ROWS_MAX);
-    Ok(context! {
-        counts => all,
-        severities => SEVERITIES.to_vec(),
-        findings => Serde(findings),
-        suppressed => Serde(found.suppressed),
-        gaps => Serde(found.not_checked),
-        part => Serde(part),
-        ..head
-    })
 }
 
 pub(crate) async fn why(visit: Visit) -> Content {
@@ -259,6 +222,15 @@ pub(crate) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
         "analyze" => {
             analyze(&visit.client, visit.param("digest")).await?;
             Ok(format!("/images/{}", visit.segment("digest")))
+        }
+        "pin" => {
+            let body = PinRequest::default();
+            visit.client.send(PinImage { image_digest: digest(&visit), body }).await?;
+            Ok(format!("/images/{}?done=saved", visit.segment("digest")))
+        }
+        "unpin" => {
+            visit.client.send(UnpinImage { image_digest: digest(&visit) }).await?;
+            Ok(format!("/images/{}?done=saved", visit.segment("digest")))
         }
         "archive" => {
             archive::add(&visit.client, &image.image_digest.to_string()).await?;

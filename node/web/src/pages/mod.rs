@@ -8,11 +8,11 @@ pub(crate) mod archive;
 pub(crate) mod asset;
 pub(crate) mod assets;
 pub(crate) mod audit;
+pub(crate) mod builds;
 pub(crate) mod cluster;
 pub(crate) mod corrections;
 pub(crate) mod decisions;
 pub(crate) mod events;
-pub(crate) mod exceptions;
 pub(crate) mod feeds;
 pub(crate) mod findings;
 pub(crate) mod fix_plan;
@@ -34,6 +34,7 @@ pub(crate) mod system;
 pub(crate) mod teams;
 pub(crate) mod triage_settings;
 pub(crate) mod vulnerabilities;
+pub(crate) mod waivers;
 pub(crate) mod workloads;
 
 /// Path of the setup page.

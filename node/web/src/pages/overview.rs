@@ -7,17 +7,21 @@ use crate::pages::findings::{self, Parameters, with};
 use futures::join;
 use http::StatusCode;
 use kedge_api::kedge::assets::{ListAssets, ListAssetsQuery};
+use kedge_api::kedge::builds::{
+    BuildPreview, BuildSettings, GetBuildSettings, PreviewBuildSettings,
+};
 use kedge_api::kedge::cluster::GetClusterStatus;
-use kedge_api::kedge::decisions::{DecisionStatus, ListDecisions, ListDecisionsQuery};
 use kedge_api::kedge::finding_list::{FindingPage, Upgrade};
 use kedge_api::kedge::jobs::{JobState, ListJobs, ListJobsQuery};
 use kedge_api::kedge::summary::{ListDays, update_trend};
 use kedge_api::kedge::teams::ListTeams;
+use kedge_api::kedge::waivers::{ListWaivers, ListWaiversQuery, WaiverStatus};
 use kedge_api::kedge::workloads::{ListWorkloads, ListWorkloadsQuery};
 use minijinja::value::Serde;
 use minijinja::{Value, context};
 
 const EXPLOITED_ROWS: &str = "3";
+const REVIEW_ROWS: usize = 3;
 const TEAM_ROWS: &str = "6";
 const UPGRADE_ROWS: usize = 5;
 
@@ -44,30 +48,48 @@ fn top_upgrades(page: &FindingPage) -> Vec<Value> {
 /// Loads the chart and the change of critical and high findings since last week. `all` has the
 /// findings that the visitor may see, without a filter.
 async fn trend(visit: &Visit, all: &FindingPage) -> Content {
-    let (days, permissions) = join!(visit.client.call(ListDays {}), Permissions::load(visit));
-    let (mut days, permissions) = (if_allowed(days)?.map(|list| list.days), permissions?);
+    let (list, permissions) = join!(visit.client.call(ListDays {}), Permissions::load(visit));
+    let permissions = permissions?;
+    let list = if_allowed(list)?;
+    let changes = list.as_ref().and_then(|it| it.changes).filter(|it| it.full_week);
+    let mut days = list.map(|list| list.days);
+
     let sees_all_assets =
         ["listSources", "listRuntimeInventories"].iter().all(|it| permissions.has_in_account(it));
     let now = jiff::Timestamp::now().as_millisecond();
     let change =
         days.as_mut().filter(|_| sees_all_assets).and_then(|it| update_trend(it, all, now));
     Ok(context! {
-        change,
+        change => changes.map(|it| it.net()).or(change),
+        changes => changes.map(Serde),
         has_days => days.is_some(),
         chart => days.as_deref().and_then(chart::findings),
     })
 }
 
-/// Loads the state of the deployment and the requests for approval.
+/// Returns a preview if the visitor can turn superseding on, and nobody has decided about it yet.
+async fn superseding_offer(visit: &Visit) -> Option<BuildPreview> {
+    let settings = visit.client.call(GetBuildSettings {}).await.ok().filter(|it| !it.configured)?;
+    Permissions::load(visit).await.ok().filter(|it| it.has_in_account("updatePolicy"))?;
+
+    let body = BuildSettings { supersede: true, ..settings };
+    visit.client.call(PreviewBuildSettings { body }).await.ok().filter(|it| it.image_count > 0)
+}
+
+/// Loads the state of the deployment and the waivers and settings that need attention.
 async fn operations(visit: &Visit) -> Content {
     let client = &visit.client;
     let parked = ListJobsQuery { state: Some(JobState::Parked), ..Default::default() };
-    let status = Some(DecisionStatus::Pending);
-    let pending = ListDecisionsQuery { status, limit: Some(1), ..Default::default() };
-    let (parked, cluster, pending, teams) = join!(
+    let status = Some(WaiverStatus::Pending);
+    let pending = ListWaiversQuery { status, limit: Some(1), ..Default::default() };
+    let limit = Some(REVIEW_ROWS);
+    let reviews = ListWaiversQuery { needs_review: Some(true), limit, ..Default::default() };
+    let (parked, cluster, pending, reviews, offer, teams) = join!(
         client.call(ListJobs { query: parked }),
         client.call(GetClusterStatus {}),
-        client.call(ListDecisions { query: pending }),
+        client.call(ListWaivers { query: pending }),
+        client.call(ListWaivers { query: reviews }),
+        superseding_offer(visit),
         client.call(ListTeams {}),
     );
     let teams = if_allowed(teams)?.unwrap_or_default().teams;
@@ -75,6 +97,8 @@ async fn operations(visit: &Visit) -> Content {
         parked => if_allowed(parked)?.map(|parked| parked.jobs.len()),
         cluster => if_allowed(cluster)?.map(Serde),
         pending => if_allowed(pending)?.map(Serde),
+        reviews => if_allowed(reviews)?.map(Serde),
+        offer => offer.map(Serde),
         teams => teams.into_iter().map(|team| team.name).collect::<Vec<_>>(),
     })
 }
@@ -107,7 +131,7 @@ pub(crate) async fn show(visit: Visit) -> Content {
     // The daily counts are those of the whole account.
     let trend = match all.as_ref().filter(|_| filters.is_empty()) {
         Some(all) => trend(&visit, all).await?,
-        None => context! { change => (), has_days => false, chart => () },
+        None => context! { change => (), changes => (), has_days => false, chart => () },
     };
     Ok(context! {
         other_accounts,

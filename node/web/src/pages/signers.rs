@@ -21,8 +21,8 @@ pub(crate) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
                 let text = format!("The signer “{signer}” already exists. Choose another name.");
                 return Err(PageError::new(StatusCode::CONFLICT, text));
             }
-            visit.client.send(PutSigner { signer, body: settings(&form)? }).await?;
-            Ok("/signers?done=added".to_owned())
+            let added = visit.client.call(PutSigner { signer, body: settings(&form)? }).await?;
+            Ok(super::waivers::unless_pending(added.pending_approval, "/signers?done=added"))
         }
         "delete" => match visit.client.call(DeleteSigner { signer }).await?.policies.len() {
             0 => Ok("/signers?done=deleted".to_owned()),

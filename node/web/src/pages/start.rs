@@ -10,6 +10,7 @@ use kedge_api::anchore::registries::{
 };
 use kedge_api::anchore::users::{GetUser, Secret, User};
 use kedge_api::kedge::assets::{ListAssets, ListAssetsQuery};
+use kedge_api::kedge::builds::{BuildSettings, GetBuildSettings, PutBuildSettings};
 use kedge_api::kedge::feeds::{
     ListFeedDrivers, PutFeedDriver, SetFeedDriverRequest, SyncDriversQuery, SyncFeedDrivers,
 };
@@ -29,17 +30,18 @@ fn has_initial_password(user: &User) -> bool {
 pub(crate) async fn show(visit: Visit) -> Content {
     let client = &visit.client;
     let query = ListAssetsQuery { limit: Some(0), ..Default::default() };
-    let (user, permissions, assets, registries, drivers) = join!(
+    let (user, permissions, assets, registries, drivers, builds) = join!(
         client.call(GetUser {}),
         Permissions::load(&visit),
         client.call(ListAssets { query }),
         client.call(ListRegistries {}),
         client.call(ListFeedDrivers {}),
+        client.call(GetBuildSettings {}),
     );
     let user = user?;
     let is_empty = if_allowed(assets)?.is_some_and(|it| it.row_count + it.older_count == 0);
     // Read-only users have nothing to set up.
-    if !is_empty || !permissions?.has("createImage") {
+    if !is_empty || !permissions?.has_in_account("createImage") {
         return Err(PageError::Redirect("/".to_owned()));
     }
     let other_accounts = other_accounts(&visit).await?;
@@ -47,12 +49,15 @@ pub(crate) async fn show(visit: Visit) -> Content {
         other_accounts,
         is_given => has_initial_password(&user),
         registries => if_allowed(registries)?.map(Serde),
+        builds => if_allowed(builds)?.map(Serde),
         drivers => Serde(drivers?.drivers),
     })
 }
 
 pub(crate) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
-    match form.action() {
+    // The buttons that leave the page have no field `action`.
+    let action = if form.is_checked("next") { "builds" } else { form.action() };
+    match action {
         "registry" => {
             let text = |name: &str| Some(form.text(name).to_owned());
             let body = RegistryConfigurationRequest {
@@ -77,9 +82,32 @@ pub(crate) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
             }
             Ok("/start".to_owned())
         }
-        "image" => assets::add_image(&visit.client, form.text("reference")).await,
+        "builds" => {
+            save_build_settings(&visit, &form).await?;
+            let next = match form.text("next") {
+                "watch" => "/repositories",
+                "sbom" => "/assets?add=sbom",
+                _ => "/",
+            };
+            Ok(next.to_owned())
+        }
+        "image" => {
+            save_build_settings(&visit, &form).await?;
+            assets::add_image(&visit.client, form.text("reference")).await
+        }
         _ => Err(PageError::method_not_allowed()),
     }
+}
+
+/// Saves the choice about superseded builds, if the page offered it.
+async fn save_build_settings(visit: &Visit, form: &Form) -> Result<(), PageError> {
+    if !form.is_checked("offers_superseding") {
+        return Ok(());
+    }
+
+    let settings = visit.client.call(GetBuildSettings {}).await?;
+    let body = BuildSettings { supersede: form.is_checked("supersede"), ..settings };
+    visit.client.send(PutBuildSettings { body }).await
 }
 
 /// Enables and disables feeds according to the checkboxes.

@@ -2,7 +2,7 @@
 
 use crate::page::{Page, Template};
 use crate::pages::{
-    START, decisions, exceptions, findings, overview, search, start, vulnerabilities,
+    START, builds, decisions, findings, overview, search, start, vulnerabilities, waivers,
 };
 use futures::FutureExt as _;
 
@@ -13,6 +13,7 @@ pub(super) const PARTIALS: &[Template] = &[
     template!("parts.html"),
     template!("refused.html"),
     template!("table.html"),
+    template!("waiver_parts.html"),
 ];
 
 pub(super) const PAGES: &[Page] = &[
@@ -71,15 +72,33 @@ pub(super) const PAGES: &[Page] = &[
         act: None,
     },
     Page {
+        path: "/waivers",
+        template: template!("waivers.html"),
+        show: |visit| waivers::list(visit).boxed(),
+        act: Some(|visit, form| waivers::act(visit, form).boxed()),
+    },
+    Page {
+        path: "/waivers/{id}",
+        template: template!("waiver.html"),
+        show: |visit| waivers::one(visit).boxed(),
+        act: Some(|visit, form| waivers::act_on_one(visit, form).boxed()),
+    },
+    Page {
+        path: "/builds",
+        template: template!("builds.html"),
+        show: |visit| builds::show(visit).boxed(),
+        act: Some(|visit, form| builds::act(visit, form).boxed()),
+    },
+    Page {
         path: "/exceptions",
-        template: template!("exceptions.html"),
-        show: |visit| exceptions::show(visit).boxed(),
-        act: Some(|visit, form| exceptions::act(visit, form).boxed()),
+        template: template!("waivers.html"),
+        show: |visit| waivers::show_former(visit).boxed(),
+        act: None,
     },
     Page {
         path: "/exceptions/new",
-        template: template!("exception.html"),
-        show: |visit| exceptions::new(visit).boxed(),
-        act: Some(|visit, form| exceptions::accept(visit, form).boxed()),
+        template: template!("waivers.html"),
+        show: |visit| waivers::show_former_form(visit).boxed(),
+        act: None,
     },
 ];

@@ -80,6 +80,11 @@ macro_rules! entities {
             Worker = worker;
             Signature = signature;
             Verdict = verdict;
+            Approval = approval;
+            Build = build;
+            Ledger = ledger;
+            Ticket = ticket;
+            Waiver = waiver;
         }
     };
 }

@@ -51,7 +51,11 @@ pub(super) fn team_subject(
     before: &dyn View,
     change: &team_role::Change,
 ) -> Result<String, StateError> {
-    let (team_role::Change::Grant { of, .. } | team_role::Change::Revoke { of }) = change;
+    let of = match change {
+        team_role::Change::Grant { of, .. } | team_role::Change::Revoke { of } => of,
+        team_role::Change::AddImage(command) => return Ok(command.digest.to_string()),
+    };
+
     let holder = match &of.holder {
         Holder::User(name) => name.clone(),
         Holder::Group(id) => {

@@ -125,10 +125,5 @@ fn settle(
     if !incident.issue_url.is_empty() {
         topic.details.push((ISSUE_DETAIL.to_owned(), incident.issue_url));
     }
-    let mut state = query::state(&work.txn, account, &endpoint.id)?.unwrap_or_default();
-    let now = work.at();
-    route::add(work, (&endpoint, &mut state), (String::new(), now), topic)?;
-    // A closing message does not count toward the daily limit.
-    state.message_count -= 1;
-    Ok(row::put(&mut work.txn, key::state(account, &endpoint.id), &state)?)
+    route::send_follow_up(work, &endpoint, topic).map(drop)
 }

@@ -17,6 +17,7 @@ use kedge_model::notification::{
 use kedge_model::rejection::RejectionCode;
 use kedge_model::tokens::{AccountName, Caller};
 use kedge_model::triage::Notice;
+use kedge_model::waiver::REVIEW_EVENT;
 
 /// Extra context for an event that is one of many with the same cause.
 pub(crate) struct EventContext<'a> {
@@ -116,6 +117,7 @@ pub(crate) fn send_notice(
 ) -> Result<()> {
     let (kinds, now) = (query::kinds(&work.txn)?, work.at());
     let is_urgent = matches!(work.entry.caller, Caller::User { .. })
+        || topic.event == REVIEW_EVENT
         || topic.vulnerabilities.iter().any(|it| it.is_exploited);
     for id in endpoints.iter().take(NOTICE_ENDPOINTS_MAX) {
         let endpoint = query::endpoint(&work.txn, account, id)?;
@@ -127,6 +129,24 @@ pub(crate) fn send_notice(
         row::put(&mut work.txn, key::state(account, id), &state)?;
     }
     Ok(())
+}
+
+/// Queues a message that closes or reopens an incident or issue, and returns its number. The message
+/// is sent at once, and does not count toward the daily limit.
+pub(crate) fn send_follow_up(
+    work: &mut Work<'_, '_>,
+    endpoint: &Endpoint,
+    topic: Topic,
+) -> Result<u64> {
+    let Endpoint { account, id, .. } = endpoint;
+    let mut state = query::state(&work.txn, account, id)?.unwrap_or_default();
+
+    let now = work.at();
+    let number = add(work, (endpoint, &mut state), (String::new(), now), topic)?;
+    state.message_count -= 1;
+
+    row::put(&mut work.txn, key::state(account, id), &state)?;
+    Ok(number)
 }
 
 /// Returns the vulnerabilities that the endpoint's selectors match, or `None` if they do not match

@@ -25,6 +25,14 @@ use std::collections::BTreeSet;
 /// Builds a cluster with a row of every kind. Rows that can belong to an account belong to `acme`,
 /// and each document has distinct bytes. Add new kinds last, so that earlier rows keep their bytes.
 fn full() -> World {
+    let mut world = full_18();
+    world.raise_to(19);
+    crate::waivers::fill(&mut world);
+    world
+}
+
+/// Like `full`, for cluster version 18.
+pub(crate) fn full_18() -> World {
     let mut world = full_17();
     world.raise_to(18);
     crate::verdicts::fill(&mut world);
@@ -276,6 +284,11 @@ fn rows_of_version_17_keep_their_bytes() {
     assert_golden(&full_17(), "rows-v17.txt");
 }
 
+#[test]
+fn rows_of_version_18_keep_their_bytes() {
+    assert_golden(&full_18(), "rows-v18.txt");
+}
+
 /// A difference here is a change to the on-disk format, which needs a new version with a migration.
 /// `UPDATE_GOLDEN=1` adds new rows to the file.
 #[test]
@@ -290,10 +303,10 @@ fn every_kind_keeps_its_bytes() {
         assert!(found.is_empty(), "{keyspace:?} is in use: who owns its rows?");
     }
     if std::env::var_os("UPDATE_GOLDEN").is_some() {
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/testdata/rows-v18.txt");
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/testdata/rows-v19.txt");
         std::fs::write(path, rows(&world, Keyspace::ALL)).unwrap();
     }
-    assert_golden(&world, "rows-v18.txt");
+    assert_golden(&world, "rows-v19.txt");
 }
 
 /// The second store receives the log as bytes, in batches.

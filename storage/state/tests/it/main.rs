@@ -42,4 +42,5 @@ mod tags;
 mod team_roles;
 mod upgrade;
 mod verdicts;
+mod waivers;
 mod world;

@@ -15,7 +15,7 @@ const CHECK: &str = "integration-keys";
 
 /// Returns true if the key has the name or the description that `kedgectl integration create` sets.
 /// A user may have edited either field.
-fn is_integration_key(key: &ApiKey) -> bool {
+pub(crate) fn is_integration_key(key: &ApiKey) -> bool {
     key.name == "integration" || key.description == "made by kedgectl integration create"
 }
 

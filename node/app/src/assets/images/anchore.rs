@@ -15,7 +15,7 @@ use crate::identity::Identity;
 use crate::limits::DELETE_IMAGES_MAX;
 use kedge_actors::images::ancestors::{Ancestor, AncestorBasis};
 use kedge_actors::images::results::gap_count;
-use kedge_actors::images::version::{is_imported, is_outdated};
+use kedge_actors::images::version::is_outdated;
 use kedge_api::anchore::ancestors::{ImageAncestor, ImageAncestorBasis};
 use kedge_api::anchore::images::{
     AddImage, AddImageQuery, AnalysisArchiveSource, AnalysisCompleteness, AnalysisStatus,
@@ -114,7 +114,7 @@ pub(crate) fn anchore_image(view: ImageView) -> AnchoreImage {
     let dockerfiles = dockerfiles.chain(std::iter::repeat(None));
     let details =
         view.tags.iter().zip(dockerfiles).map(|(tag, text)| image_detail(image, tag, text));
-    let pulled = image.result.as_ref().filter(|result| !is_imported(result));
+    let pulled = image.result.as_ref().filter(|result| !result.is_imported());
     AnchoreImage {
         image_digest: image.digest,
         parent_digest: image.parent_digest,
@@ -122,6 +122,7 @@ pub(crate) fn anchore_image(view: ImageView) -> AnchoreImage {
         image_status: ImageStatus::Active,
         analysis_status: analysis_status(image.analysis),
         analysis_status_detail: None,
+        kedge_pending_approval: None,
         kedge_analysis_completeness: image.result.as_ref().map(completeness),
         kedge_analysis_problem_count: image.result.as_ref().map(gap_count),
         kedge_analyzer_version: pulled.map(|result| result.catalogers.clone()),
@@ -223,12 +224,15 @@ async fn add_image(
     if let Some(ImageSource { tag: None, digest: None, archive: Some(archive), import: None }) =
         &source
     {
+        // A role that is limited to teams can add images only from a registry.
+        cx.allow(caller, Permission::CreateImage)?;
         let AnalysisArchiveSource { digest } = archive;
         return Ok(anchore_image(archives::restore_image(cx, caller, digest).await?));
     }
     if let Some(ImageSource { tag: None, digest: None, archive: None, import: Some(import) }) =
         &source
     {
+        cx.allow(caller, Permission::CreateImage)?;
         let ImageImportManifest {
             contents,
             tags,
@@ -248,10 +252,13 @@ async fn add_image(
         };
         let view =
             imports::finish_image_import(cx, caller, id, &part_digests(contents), &new).await?;
-        return Ok(anchore_image(view));
+        return imports::to_response(cx, view, None);
     }
     let (source, dockerfile) = registry_source(image_type.as_deref(), source)?;
     let submission = Submission::parse(&source, dockerfile.as_deref(), annotations)?;
+    if auto_subscribe == Some(true) {
+        cx.allow(caller, Permission::CreateImage)?;
+    }
     let image = submission.submit(cx, caller, &platforms, force).await?;
     if auto_subscribe.unwrap_or(false) {
         subscriptions::watch_tag(cx, caller, submission.tag_name()).await?;

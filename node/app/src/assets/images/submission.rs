@@ -16,6 +16,9 @@ use kedge_artifact::reference::Reference;
 use kedge_artifact::time::Timestamp;
 use kedge_model::command::{AddImage, Command, Response};
 use kedge_model::image::{AnalysisState, Image, ImageTag};
+use kedge_model::permission::Permission;
+use kedge_model::rejection::{Rejection, RejectionCode};
+use kedge_model::team_role;
 use kedge_state::image;
 use kedge_state::row::StateError;
 use kedge_state::tag::{self, TagName};
@@ -96,10 +99,18 @@ impl Submission {
         platforms: &[String],
         force: bool,
     ) -> Result<Image, AppError> {
+        let is_limited = self.check_teams(cx, caller).await?;
         let mut resolved = resolve(cx, caller, &self.reference, platforms).await?;
         for image in &resolved {
             check_size(cx, image)?;
             let existing = find_image(cx, caller, &image.digest)?;
+            if existing.is_some()
+                && !cx.is_visible(caller, Permission::CreateImage, &image.digest).await?
+            {
+                let text =
+                    "this image belongs to another team; ask an administrator to add the tag";
+                return Err(Rejection::new(RejectionCode::Forbidden, text).into());
+            }
             if force && self.digest.is_some() && existing.is_none() {
                 // The Anchore API requires this exact message.
                 let text = "image digest must already exist to force re-analyze using tag+digest";
@@ -118,14 +129,27 @@ impl Submission {
             if position < count && !force && is_recorded(cx, caller, &image.digest, self)? {
                 continue;
             }
-            let command =
-                Command::AddImage(Box::new(self.command(caller, image, dockerfile, force)));
-            let Response::Image(image) = cx.propose(caller.caller(), command).await? else {
-                return Err(AppError::unexpected("an image"));
-            };
-            added = Some(*image);
+            let command = self.command(caller, image, dockerfile, force);
+            added = Some(add(cx, caller, command, is_limited).await?);
         }
         added.ok_or_else(|| AppError::invalid("the index has no images"))
+    }
+
+    /// Returns true if the caller may add images only for some teams, to which the repository belongs.
+    async fn check_teams(&self, cx: &Context, caller: &Identity) -> Result<bool, AppError> {
+        let limit = caller.team_route.map(|_| cx.team_limit(caller, Permission::CreateImage));
+        let Some(teams) = limit.transpose()?.flatten() else { return Ok(false) };
+
+        let repository = format!("{}/{}", self.reference.registry, self.reference.repository);
+        if cx.owns_repository(&caller.account, teams, &repository).await? {
+            return Ok(true);
+        }
+
+        let text = format!(
+            "the repository {repository} does not belong to your teams; ask an administrator to add its \
+             first image, or a team rule for it"
+        );
+        Err(Rejection::new(RejectionCode::Forbidden, text).into())
     }
 
     /// Returns a view of `image` with the submitted tag first. Older tags are only counted, to
@@ -175,6 +199,26 @@ impl Submission {
             created_at: self.created_at,
         }
     }
+}
+
+async fn add(
+    cx: &Context,
+    caller: &Identity,
+    command: AddImage,
+    is_limited: bool,
+) -> Result<Image, AppError> {
+    let command = Box::new(command);
+    if is_limited {
+        let answer = cx.change(caller.caller(), team_role::Change::AddImage(command)).await?;
+        let team_role::Answer::Image(image) = answer else {
+            return Err(AppError::unexpected("an image"));
+        };
+        return Ok(*image);
+    }
+
+    let response = cx.propose(caller.caller(), Command::AddImage(command)).await?;
+    let Response::Image(image) = response else { return Err(AppError::unexpected("an image")) };
+    Ok(*image)
 }
 
 /// Parses `all` or a list of `os/architecture[/variant]`. Returns `None` for an empty list, which

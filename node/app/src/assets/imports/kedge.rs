@@ -5,10 +5,10 @@ use super::{
     NewImage, PreparedImage, check_size, first_repository, image_digest, parse_tags, put_image,
     put_source, start_sbom_upload,
 };
-use crate::assets::images::anchore::anchore_image;
 use crate::assets::sources::anchore::source_manifest;
 use crate::error::AppError;
 use crate::findings::vex;
+use crate::findings::waivers::approval;
 use crate::handler::{Handlers, Part, Request, parse_json};
 use crate::identity::Identity;
 use crate::limits::{IMPORT_PART_BYTES_MAX, IMPORT_VEX_BYTES_MAX, JSON_BODY_BYTES_MAX};
@@ -24,6 +24,7 @@ use kedge_artifact::digest::Digest;
 use kedge_artifact::image::Platform;
 use kedge_model::command::PutVex;
 use kedge_model::import::Subject;
+use kedge_model::waiver::WaiverId;
 use serde::de::DeserializeOwned;
 
 pub(crate) fn handlers() -> Handlers<Operations> {
@@ -137,8 +138,9 @@ async fn import_image(
         Some(bytes) => Some(prepare_vex(cx, caller, &vex_name, bytes).await?),
         None => None,
     };
+    let waiver = vex.as_ref().map(|_| WaiverId::Vex(vex_name));
     let prepared = PreparedImage { image, stored, dockerfile, import: None, vex };
-    Ok(anchore_image(put_image(cx, caller, &new, prepared).await?))
+    super::to_response(cx, put_image(cx, caller, &new, prepared).await?, waiver)
 }
 
 async fn import_source(
@@ -171,5 +173,10 @@ async fn import_source(
     };
     let Received { bytes, turn, .. } = upload.finish().await?;
     let sbom = document::parse_sbom(cx, &turn, bytes).await?;
-    Ok(source_manifest(put_source(cx, caller, new, sbom, None, vex).await?))
+
+    let waiver = vex.as_ref().map(|vex| WaiverId::Vex(vex.name.clone()));
+    let source = put_source(cx, caller, new, sbom, None, vex).await?;
+    let pending =
+        waiver.map(|waiver| approval::pending(cx, &caller.account, &waiver)).transpose()?;
+    Ok(SourceManifest { kedge_pending_approval: pending.flatten(), ..source_manifest(source) })
 }

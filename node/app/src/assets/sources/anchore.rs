@@ -85,6 +85,7 @@ pub(crate) fn source_manifest(source: source::Source) -> SourceManifest {
         vcs_type: if source.name.is_repository() { "git" } else { "none" }.to_owned(),
         metadata_records: source.builds.into_iter().map(record).collect(),
         kedge_generator: source.result.catalogers,
+        kedge_pending_approval: None,
     }
 }
 

@@ -1,10 +1,16 @@
 //! Converts decisions between their stored form and the API.
 
+use crate::Context;
+use crate::error::AppError;
+use crate::findings::tickets;
+use crate::findings::waivers::to_review;
 use kedge_actors::estate::finding_list::FindingTotals;
 use kedge_api::kedge::decisions as api;
 use kedge_artifact::time::Timestamp;
 use kedge_model::decision::{Action, Decision, Scope, Status, StepKind, Summary};
 use kedge_model::limits::{DECISION_NAMES_MAX, TRIAGE_NAME_BYTES_MAX};
+use kedge_model::waiver::WaiverId;
+use kedge_state::waiver;
 
 /// `size` is that of the decision's coverage.
 pub(super) fn summarize(totals: &FindingTotals, size: u64) -> Summary {
@@ -45,7 +51,18 @@ pub(super) fn to_summary(summary: Summary) -> api::FindingSummary {
     }
 }
 
-pub(super) fn to_decision(row: Decision, now: Timestamp) -> api::Decision {
+/// Converts a decision, and adds its issue and its review.
+pub(super) fn describe(cx: &Context, row: Decision) -> Result<api::Decision, AppError> {
+    let now = cx.now();
+    let issue = cx.handle().read(|view| tickets::issue(view, &row.account, row.id))?;
+
+    let review =
+        cx.handle().read(|view| waiver::review(view, &row.account, &WaiverId::Decision(row.id)))?;
+    let review = review.filter(|_| row.status_at(now) == Status::Active).map(to_review);
+    Ok(api::Decision { issue, review, ..to_decision(row, now) })
+}
+
+fn to_decision(row: Decision, now: Timestamp) -> api::Decision {
     let (action, status) = (to_action(&row.action), to_status(row.status_at(now)));
     let (justification, assignee, endpoint) = match row.action {
         Action::Accept => (None, None, None),
@@ -70,6 +87,8 @@ pub(super) fn to_decision(row: Decision, now: Timestamp) -> api::Decision {
         justification,
         assignee,
         endpoint,
+        issue: None,
+        review: None,
         covered: to_summary(row.summary),
         request: row.request.map(|request| api::PendingRequest {
             by: request.by,

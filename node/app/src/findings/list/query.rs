@@ -4,7 +4,7 @@ use crate::Context;
 use crate::assets::content::package_type_name;
 use crate::error::AppError;
 use crate::findings::search::anchore::parse_severity;
-use crate::findings::teams;
+use crate::findings::{teams, waivers};
 use crate::handler::{read_query, unknown};
 use crate::identity::{Identity, forbidden};
 use crate::limits::ECHO_CHARS_MAX;
@@ -113,8 +113,9 @@ impl Reader {
         cx: &Context,
         query: ListFindingsQuery,
     ) -> Result<FindingQuery, AppError> {
-        let (mut query, places) =
-            parse(with_view(cx, &self.account, query)?, &self.assets, cx.now())?;
+        let mut query = with_view(cx, &self.account, query)?;
+        let waiver = trimmed(query.waiver.take()).map(|id| waivers::parse_id(&id)).transpose()?;
+        let (mut query, places) = parse(query, &self.assets, cx.now())?;
         if query.limit > FINDING_PAGE_MAX {
             return Err(AppError::invalid(format!("limit must be at most {FINDING_PAGE_MAX}")));
         }
@@ -144,6 +145,15 @@ impl Reader {
         }
         let include_older = assets.include_older || !assets.ids.is_empty();
         teams::check_names(cx, self, &assets.teams, include_older).await?;
+
+        if let Some(waiver) = waiver {
+            let hidden =
+                cx.system().estate().findings_hidden_by(&self.account, query.clone(), waiver);
+            query.findings.among = Some(Arc::new(hidden.await?));
+            if query.findings.states.is_empty() {
+                query.findings.states = vec![State::Accepted, State::NotAffected];
+            }
+        }
         Ok(query)
     }
 }
@@ -206,6 +216,7 @@ fn parse(
         overdue,
         assignee,
         decision,
+        waiver: _,
         team,
         label,
         application,
@@ -248,6 +259,7 @@ fn parse(
     };
     let assets = AssetFilter {
         include_older: assets == Some(api::AssetScope::All),
+        only_superseded: assets == Some(api::AssetScope::Superseded),
         kind: kind.map(from_kind),
         running,
         repository: trimmed(repository),

@@ -75,7 +75,8 @@ async fn list_policies(
     let account = caller.account.clone();
     let list = move |handle: &Handle| handle.read(|view| policy::list(view, &account));
     let (mut views, mut budget) = (Vec::new(), ResponseBudget::default());
-    for policy in cx.read_blocking(list).await? {
+    let is_limited = cx.team_limit(caller, Permission::ListPolicies)?.is_some();
+    for policy in cx.read_blocking(list).await?.into_iter().filter(|it| it.active || !is_limited) {
         let view = policy_view(cx, policy, detail.unwrap_or(false)).await?;
         budget.spend(view.document.as_deref().unwrap_or_default())?;
         views.push(view);
@@ -109,6 +110,11 @@ async fn get_policy(
 ) -> Result<Response, AppError> {
     let PolicyDetailQuery { detail } = query;
     let policy = existing_policy(cx, caller, &id)?;
+    // A role that is limited to teams may read only the policy that applies to them.
+    if cx.team_limit(caller, Permission::GetPolicy)?.is_some() && !policy.active {
+        return Err(policy_not_found("policy not found"));
+    }
+
     respond(policy_view(cx, policy, detail.unwrap_or(true)).await?)
 }
 

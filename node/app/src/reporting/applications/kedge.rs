@@ -1,32 +1,28 @@
 //! kedge API handlers for the members of an application version and their combined results.
 
 use super::results::{self, MemberVerdict, MergedFinding, VersionFindings};
-use super::{ArtifactName, Composition, Member, load_composition, update_members};
+use super::{ArtifactName, Composition, Member, export, load_composition, update_members};
+use crate::Context;
 use crate::assets::images::anchore::analysis_status;
 use crate::error::AppError;
 use crate::findings::checks;
-use crate::handler::{Handlers, Response, Serialized, large};
+use crate::handler::{Handlers, Serialized, large};
 use crate::identity::Identity;
 use crate::limits::VERSION_MEMBER_CONCURRENCY;
 use crate::system::generations::kedge::feed_age;
-use crate::{Context, blocking};
 use futures::stream::{StreamExt as _, TryStreamExt as _};
-use http::header::CONTENT_DISPOSITION;
-use kedge_actors::checks::export::openvex_of_all;
 use kedge_actors::checks::joined::Vulnerability;
 use kedge_api::kedge::applications as api;
 use kedge_api::kedge::applications::{
-    ComposeVersion, GetVersionComposition, GetVersionFindings, GetVersionPackages, GetVersionSbom,
-    GetVersionVerdict, GetVersionVex, Operations,
+    ComposeVersion, GetVersionComposition, GetVersionFindings, GetVersionPackages,
+    GetVersionVerdict, Operations,
 };
 use kedge_api::kedge::findings::convert::not_checked;
 use kedge_artifact::finding::display_id;
-use kedge_artifact::purl;
 use kedge_model::application::Artifact;
 use kedge_model::evaluation::Action;
 use kedge_model::permission::Permission;
 use kedge_policy::Outcome;
-use kedge_sbom::{DocumentInfo, Format, write};
 use kedge_state::application::ArtifactTarget;
 
 pub(crate) fn handlers() -> Handlers<Operations> {
@@ -34,8 +30,9 @@ pub(crate) fn handlers() -> Handlers<Operations> {
         .add(get_version_findings)
         .add(get_version_packages)
         .add(get_version_verdict)
-        .add(get_version_sbom)
-        .add(get_version_vex)
+        .add(export::get_version_sbom)
+        .add(export::get_version_vex)
+        .add(export::export_version)
         .add(compose_version)
         .add(get_version_composition)
 }
@@ -206,55 +203,4 @@ async fn get_version_verdict(
         action: worst.map(action_name),
         verdicts: verdicts.iter().enumerate().map(verdict_to_api).collect(),
     })
-}
-
-async fn get_version_sbom(
-    cx: &Context,
-    caller: &Identity,
-    GetVersionSbom { application, version, query }: GetVersionSbom,
-) -> Result<Response, AppError> {
-    let api::VersionSbomQuery { format } = query;
-    let format = format.as_deref().unwrap_or("kedge-json");
-    let format: Format =
-        format.parse().map_err(|error| AppError::invalid(format!("format: {error}")))?;
-    let composition = load_composition(cx, caller, &application, &version)?;
-    let merged = results::merge_sboms(cx, &composition).await?;
-    let name = format!("{}:{}", composition.application.name, composition.version.name);
-    let info = DocumentInfo { name, created: Some(composition.version.created_at), digest: None };
-    let bytes = blocking(move || write(&merged.sbom, format, &info)).await?;
-    Ok(Response::bytes(format.media_type(), bytes).with_header(CONTENT_DISPOSITION, "attachment"))
-}
-
-/// Exports the members' statements as OpenVEX. Omits members that are missing or not analyzed.
-async fn get_version_vex(
-    cx: &Context,
-    caller: &Identity,
-    GetVersionVex { application, version }: GetVersionVex,
-) -> Result<Response, AppError> {
-    cx.allow(caller, Permission::ListVulnAnnotations)?;
-    let composition = load_composition(cx, caller, &application, &version)?;
-    let evaluator = cx.system().evaluator();
-    let mut exports = Vec::new();
-    for member in &composition.members {
-        let Some(asset) = member.asset() else { continue };
-        let source_purl = match &member.target {
-            ArtifactTarget::Source(source) => {
-                let name = &source.name;
-                Some(purl::repository(&name.host, &name.repository, &name.revision))
-            }
-            ArtifactTarget::Image(_) | ArtifactTarget::Missing => None,
-        };
-        exports.push(async move {
-            let mut export = evaluator.vex_of(&*asset).await?;
-            if let Some(source_purl) = source_purl {
-                export.products = vec![source_purl];
-            }
-            Ok::<_, AppError>(export)
-        });
-    }
-    let exports = futures::stream::iter(exports).buffered(VERSION_MEMBER_CONCURRENCY);
-    let exports: Vec<_> = exports.try_collect().await?;
-    let author = caller.account.0.clone();
-    let bytes = blocking(move || openvex_of_all(&author, &exports)).await?;
-    Ok(Response::bytes("application/json", bytes).with_header(CONTENT_DISPOSITION, "attachment"))
 }

@@ -186,7 +186,7 @@ fn to_document(name: String, sbom: &Sbom) -> Document {
     Document {
         format: Format::Native,
         sbom: sbom.clone(),
-        info: DocumentInfo { name, created: None, digest: None },
+        info: DocumentInfo { name, ..DocumentInfo::default() },
         dated: true,
         related: true,
         packages_with_cpe: Default::default(),

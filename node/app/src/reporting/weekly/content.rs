@@ -5,17 +5,18 @@ use super::wording::{self, counted, number};
 use crate::Context;
 use crate::error::AppError;
 use crate::findings::list::{self, Reader};
-use crate::findings::summary;
+use crate::findings::summary::{self, Week};
 use kedge_api::kedge::finding_list::{
     BaseImageRow, FINDING_PAGE_MAX, FindingPage, FindingRow, ListFindingsQuery, NewerBaseImage,
     Upgrade,
 };
-use kedge_api::kedge::summary::{DaySummary, FindingCounts, update_trend};
+use kedge_api::kedge::summary::{DaySummary, FindingChanges, FindingCounts, update_trend};
 use kedge_api::kedge::weekly_report::{
     LinkedCount, WeeklyFigure, WeeklyItem, WeeklyReport, WeeklyTeam,
 };
+use kedge_model::ledger::{Movement, OTHER_TEAMS};
 use kedge_model::triage::DAY_MS;
-use kedge_state::triage;
+use kedge_state::{build, triage};
 use std::cmp::Reverse;
 
 /// The numbers of rows that fit on the page.
@@ -124,20 +125,43 @@ impl Pages {
         ]
     }
 
-    fn team(&self, row: &FindingRow) -> WeeklyTeam {
-        let own = [("team", row.key.as_str())];
+    /// Returns the teams with open findings, followed by those that have only changes.
+    fn teams(&self, week: Option<&Week>) -> Vec<WeeklyTeam> {
+        let mut names: Vec<&str> = self.all.rows.iter().map(|row| row.key.as_str()).collect();
+        for (name, movement) in week.iter().flat_map(|week| &week.movements.teams) {
+            if movement.closed() > 0 && name != OTHER_TEAMS && !names.contains(&name.as_str()) {
+                names.push(name);
+            }
+        }
+        names.into_iter().map(|name| self.team(name, week)).collect()
+    }
+
+    fn team(&self, name: &str, week: Option<&Week>) -> WeeklyTeam {
+        let own = [("team", name)];
         let of_team = |count, filter: &Filter<'_>| linked(count, &[filter, &own[..]].concat());
-        let severe = self.severe.rows.iter().find(|it| it.key == row.key);
-        let new = self.new.rows.iter().find(|it| it.key == row.key);
+        let [all, severe, new] = [&self.all, &self.severe, &self.new]
+            .map(|page| page.rows.iter().find(|row| row.key == name));
+
+        let overdue = all.map_or(0, |row| row.overdue_count);
+        let with_target = severe.filter(|row| row.due_at.is_some());
+        let on_time =
+            with_target.map_or(0, |row| row.finding_count.saturating_sub(row.overdue_count));
+
+        // A team that the ledger has merged into the others has no movement of its own.
+        let movement = |week: &Week| {
+            let teams = &week.movements.teams;
+            teams
+                .get(name)
+                .copied()
+                .or_else(|| (!teams.contains_key(OTHER_TEAMS)).then(Movement::default))
+        };
         WeeklyTeam {
-            name: row.key.clone(),
-            overdue: of_team(row.overdue_count, OVERDUE),
-            severe: of_team(row.findings.critical + row.findings.high, SEVERE),
-            new: of_team(new.map_or(0, |it| it.finding_count), NEW),
-            within_target_percent: severe.filter(|it| it.due_at.is_some()).and_then(|it| {
-                let on_time = it.finding_count.saturating_sub(it.overdue_count);
-                (on_time * 100).checked_div(it.finding_count)
-            }),
+            name: name.to_owned(),
+            overdue: of_team(overdue, OVERDUE),
+            severe: of_team(severe.map_or(0, |row| row.finding_count), SEVERE),
+            new: of_team(new.map_or(0, |row| row.finding_count), NEW),
+            changes: week.and_then(|week| Some(week.changes(&movement(week)?))),
+            within_target_percent: (on_time * 100).checked_div(on_time + overdue),
         }
     }
 
@@ -149,7 +173,7 @@ impl Pages {
         self.upgrades.ranked_upgrades().into_iter().take(ITEM_ROWS).map(item).collect()
     }
 
-    fn headline(&self, change: Option<i64>) -> (String, String) {
+    fn headline(&self, changes: Option<&FindingChanges>) -> (String, String) {
         let coverage = &self.all.coverage;
         if coverage.assets == 0 {
             let advice = "Add an image or upload an SBOM to get a report.";
@@ -160,11 +184,12 @@ impl Pages {
         }
         let exploited = self.exploited.as_ref().and_then(|page| page.rows.first());
         let new = counted(self.new.finding_count, "new critical or high finding");
-        let mut summary = format!("This week has {new}. {}", wording::overdue(&self.all.rows));
+        let movement = changes.map_or_else(|| format!("This week has {new}."), wording::balance);
+        let mut summary = format!("{movement} {}", wording::overdue(&self.all.rows));
         if coverage.checked < coverage.assets || coverage.incomplete > 0 {
             summary = format!("{summary} {}", wording::coverage(coverage));
         }
-        (wording::headline(self.severe.finding_count, change, exploited), summary)
+        (wording::headline(self.severe.finding_count, changes, exploited), summary)
     }
 }
 
@@ -248,19 +273,14 @@ fn trend(
     Ok((days, change))
 }
 
-pub(super) async fn compute(cx: &Context, reader: &Reader) -> Result<WeeklyReport, AppError> {
-    let pages = Pages::load(cx, reader).await?;
-    let (all, now) = (&pages.all, cx.now());
-    let (trend, change) = trend(cx, reader, all)?;
-    let mut notes = vec![wording::coverage(&all.coverage)];
-    if reader.assets.images_only {
-        notes.push("Sources and SBOMs require the listSources permission.".to_owned());
-    }
-    if all.coverage.assets > 0 {
-        notes.extend(all.warnings.iter().cloned());
-    }
+async fn fix_times(
+    cx: &Context,
+    reader: &Reader,
+    pages: &Pages,
+    notes: &mut Vec<String>,
+) -> Result<fix_time::FixTimes, AppError> {
     let times = match pages.is_checked() {
-        true => fix_time::get(cx, reader, all.coverage.assets).await,
+        true => fix_time::get(cx, reader, pages.all.coverage.assets).await,
         false => Ok(fix_time::FixTimes::default()),
     };
     let times = times.unwrap_or_else(|error| {
@@ -269,14 +289,38 @@ pub(super) async fn compute(cx: &Context, reader: &Reader) -> Result<WeeklyRepor
         fix_time::FixTimes::default()
     });
     if !times.means.is_empty() {
-        notes.push(wording::FIX_TIME_RULE.to_owned());
+        let builds = cx.handle().read(|view| build::settings(view, &reader.account))?;
+        notes.push(wording::fix_time_rule(builds.is_some_and(|it| it.is_enabled)).to_owned());
     }
     if times.incomplete_count > 0 {
         let tags = counted(times.incomplete_count, "tag");
         notes.push(format!("The time to fix omits unchecked or deleted images of {tags}."));
     }
+    Ok(times)
+}
+
+pub(super) async fn compute(cx: &Context, reader: &Reader) -> Result<WeeklyReport, AppError> {
+    let pages = Pages::load(cx, reader).await?;
+    let (all, now) = (&pages.all, cx.now());
+    let (trend, daily_change) = trend(cx, reader, all)?;
+    let week = summary::week(cx, reader).await?.filter(|_| pages.is_checked());
+    let changes = week.as_ref().map(|week| week.changes(&week.movements.total()));
+    let change = changes.filter(|it| it.full_week).map(|it| it.net()).or(daily_change);
+
+    let mut teams = pages.teams(week.as_ref());
+    let team_count = all.row_count + (teams.len() - all.rows.len()) as u64;
+    teams.truncate(TEAM_ROWS);
+
+    let mut notes = vec![wording::coverage(&all.coverage)];
+    if reader.assets.images_only {
+        notes.push("Sources and SBOMs require the listSources permission.".to_owned());
+    }
+    if all.coverage.assets > 0 {
+        notes.extend(all.warnings.iter().cloned());
+    }
+    let times = fix_times(cx, reader, &pages, &mut notes).await?;
     let settings = cx.handle().read(|view| triage::settings(view, &reader.account))?;
-    let (headline, mut summary) = pages.headline(change);
+    let (headline, mut summary) = pages.headline(changes.as_ref());
     // Readers of the email and the PDF do not see the feed age in the console's top bar.
     let oldest = cx.system().estate().oldest_feed(Some(&reader.account)).await?;
     if let Some(warning) = oldest.as_ref().and_then(wording::stale_feed) {
@@ -291,8 +335,9 @@ pub(super) async fn compute(cx: &Context, reader: &Reader) -> Result<WeeklyRepor
         summary,
         figures: pages.figures(change),
         trend,
-        teams: all.rows.iter().take(TEAM_ROWS).map(|row| pages.team(row)).collect(),
-        team_count: all.row_count,
+        changes,
+        teams,
+        team_count,
         risks: pages.risks.rows.iter().map(risk).collect(),
         upgrades: pages.upgrades(),
         time_to_fix: times.means,

@@ -4,6 +4,8 @@
 use super::wording::{self, counted, known, number};
 use kedge_actors::reports::{Color, Sheet, TextStyle};
 use kedge_api::kedge::summary::DaySummary;
+use kedge_api::kedge::summary::FindingChanges;
+use kedge_api::kedge::weekly_report::WeeklyTeam;
 use kedge_api::kedge::weekly_report::{WeeklyItem, WeeklyReport};
 use kedge_artifact::time::Timestamp;
 
@@ -26,6 +28,11 @@ const BOLD: TextStyle = TextStyle { is_bold: true, ..PLAIN };
 const HEADING: TextStyle = TextStyle { size: 10.5, ..BOLD };
 const SOFT: TextStyle = TextStyle { color: 0x0054_5d6b, ..PLAIN };
 const SMALL: TextStyle = TextStyle { size: 8.0, ..SOFT };
+
+/// The right edges of the numbers in the table of teams, and the left edge of the causes.
+const TEAM_COLUMNS: [(f32, &str); 5] =
+    [(165.0, "Open"), (205.0, "New"), (253.0, "Resolved"), (297.0, "Change"), (343.0, "Overdue")];
+const CAUSES: f32 = 357.0;
 
 pub(super) fn file_name(report: &WeeklyReport) -> String {
     format!("weekly-report-{}.pdf", wording::date(report.generated_at))
@@ -62,9 +69,9 @@ fn figures(sheet: &mut Sheet, report: &WeeklyReport, top: f32) {
         let value = known(&figure.findings);
         sheet.text(x + 10.0, top + 39.0, TextStyle { size: 19.0, ..BOLD }, &value);
         let color = match figure.change {
-            Some(..0) => GOOD,
+            Some(..0) if report.changes.is_some_and(|it| it.closed == it.fixed) => GOOD,
             Some(1..) => CRITICAL,
-            Some(0) | None => SMALL.color,
+            Some(..=0) | None => SMALL.color,
         };
         let detail = wording::figure_detail(figure);
         sheet.text(x + 10.0, top + 53.0, TextStyle { color, ..SMALL }, &detail);
@@ -132,7 +139,7 @@ fn items(sheet: &mut Sheet, at: (f32, f32), prefix: &str, items: &[WeeklyItem], 
 }
 
 fn teams(sheet: &mut Sheet, report: &WeeklyReport, top: f32, empty: &str) {
-    sheet.text(LEFT, top, HEADING, "Findings by team");
+    sheet.text(LEFT, top, HEADING, "Critical and high findings by team");
     if report.teams.is_empty() {
         sheet.text(LEFT, top + 20.0, SOFT, empty);
         return;
@@ -141,31 +148,48 @@ fn teams(sheet: &mut Sheet, report: &WeeklyReport, top: f32, empty: &str) {
         let text = format!("{} of {}", report.teams.len(), counted(report.team_count, "team"));
         sheet.text_before(RIGHT, top, SMALL, &text);
     }
-    let (edges, bar, mut y) = ([250.0, 345.0, 410.0], 440.0, top + 18.0);
+
+    let mut y = top + 18.0;
     let title = TextStyle { is_bold: true, ..SMALL };
     sheet.text(LEFT, y, title, "Team");
-    for (edge, text) in edges.into_iter().zip(["Overdue", "Critical and high", "New"]) {
+    for (edge, text) in TEAM_COLUMNS {
         sheet.text_before(edge, y, title, text);
     }
-    sheet.text(bar, y, title, "Within target");
+    sheet.text(CAUSES, y, title, "Resolved as");
+    sheet.text_before(RIGHT, y, title, "Within target");
+
     for team in &report.teams {
         rule(sheet, LEFT, RIGHT, y + 6.0);
         y += 18.0;
-        paragraph(sheet, (LEFT, y), 160.0, 1, BOLD, wording::team(&team.name));
-        let is_late = team.overdue.count.is_some_and(|count| count > 0);
-        let late = if is_late { TextStyle { color: CRITICAL, ..BOLD } } else { PLAIN };
-        let cells = [(&team.overdue, late), (&team.severe, PLAIN), (&team.new, PLAIN)];
-        for (edge, (findings, style)) in edges.into_iter().zip(cells) {
-            sheet.text_before(edge, y, style, &known(findings));
-        }
-        let Some(percent) = team.within_target_percent else {
-            sheet.text_before(RIGHT, y, SOFT, "–");
-            continue;
-        };
-        sheet.rectangle(bar, y - 5.0, 80.0, 4.0, LINE);
-        sheet.rectangle(bar, y - 5.0, 0.8 * percent as f32, 4.0, ACCENT);
-        sheet.text_before(RIGHT, y, SOFT, &format!("{percent}%"));
+        team_row(sheet, team, y);
     }
+}
+
+fn team_row(sheet: &mut Sheet, team: &WeeklyTeam, y: f32) {
+    paragraph(sheet, (LEFT, y), 85.0, 1, BOLD, wording::team(&team.name));
+
+    let is_late = team.overdue.count.is_some_and(|count| count > 0);
+    let late = if is_late { TextStyle { color: CRITICAL, ..BOLD } } else { PLAIN };
+    let change =
+        |text: fn(&FindingChanges) -> String| team.changes.as_ref().map_or("–".to_owned(), text);
+    let new = team.changes.map_or_else(|| known(&team.new), |changes| number(changes.opened));
+    let cells = [
+        (known(&team.severe), PLAIN),
+        (new, PLAIN),
+        (change(|changes| number(changes.closed)), PLAIN),
+        (change(|changes| wording::signed(changes.net())), PLAIN),
+        (known(&team.overdue), late),
+    ];
+    for ((edge, _), (text, style)) in TEAM_COLUMNS.into_iter().zip(cells) {
+        sheet.text_before(edge, y, style, &text);
+    }
+
+    let causes = team.changes.as_ref().map(wording::causes).unwrap_or_default();
+    paragraph(sheet, (CAUSES, y), RIGHT - CAUSES - 30.0, 1, SMALL, &causes);
+
+    let percent =
+        team.within_target_percent.map_or("–".to_owned(), |percent| format!("{percent}%"));
+    sheet.text_before(RIGHT, y, SOFT, &percent);
 }
 
 fn fixes(sheet: &mut Sheet, report: &WeeklyReport, top: f32) {

@@ -2,6 +2,7 @@
 
 use kedge_actors::feeds::age::FeedAge;
 use kedge_api::kedge::finding_list::{AssetCoverage, FindingRow};
+use kedge_api::kedge::summary::FindingChanges;
 use kedge_api::kedge::weekly_report::{FixTime, LinkedCount, WeeklyFigure, WeeklyItem};
 use kedge_artifact::time::Timestamp;
 use kedge_model::team::NO_TEAM;
@@ -12,8 +13,14 @@ const MONTHS: [&str; 12] =
 /// Maximum number of teams named for one risk or upgrade.
 const TEAMS_NAMED_MAX: usize = 3;
 
-pub(super) const FIX_TIME_RULE: &str = "A fix counts when a tag moves to a fixed image, even if \
-    the old image still runs. A fix under a new tag does not count.";
+pub(super) const fn fix_time_rule(supersedes_builds: bool) -> &'static str {
+    if supersedes_builds {
+        "A fix counts when a tag or a line of builds gets a fixed image, even if the old image still runs."
+    } else {
+        "A fix counts when a tag moves to a fixed image, even if the old image still runs. A fix under a \
+         new tag does not count."
+    }
+}
 
 /// Formats a number with thousands separators.
 pub(super) fn number(count: u64) -> String {
@@ -61,25 +68,70 @@ pub(super) fn teams(names: &[String]) -> String {
     }
 }
 
-/// `exploited` is the most urgent known exploited vulnerability.
-pub(super) fn headline(severe: u64, change: Option<i64>, exploited: Option<&FindingRow>) -> String {
-    let state = match change {
-        None if severe == 1 => "1 critical or high finding is open".to_owned(),
-        None => format!("{} critical and high findings are open", number(severe)),
-        Some(0) => format!("Critical and high findings are unchanged at {}", number(severe)),
-        Some(change) => {
-            let before = severe.saturating_add_signed(-change);
-            let percent = (change.unsigned_abs() * 100).checked_div(before).filter(|it| *it > 0);
+/// Lists the closed findings by cause, such as `3 fixed, 120 accepted`.
+pub(super) fn causes(changes: &FindingChanges) -> String {
+    let causes =
+        changes.causes().into_iter().map(|(cause, count)| format!("{} {cause}", number(count)));
+    causes.collect::<Vec<_>>().join(", ")
+}
+
+pub(super) fn signed(change: i64) -> String {
+    let sign = ["-", "", "+"][(change.signum() + 1) as usize];
+    format!("{sign}{}", number(change.unsigned_abs()))
+}
+
+/// Only fixes make the findings "fall". Any other cause is named.
+fn state(severe: u64, changes: Option<&FindingChanges>) -> String {
+    let open = match severe {
+        1 => "1 critical or high finding is open".to_owned(),
+        _ => format!("{} critical and high findings are open", number(severe)),
+    };
+
+    match changes {
+        Some(changes) if changes.closed > changes.fixed => {
+            let fixed = if changes.fixed == 0 { "0 fixed, " } else { "" };
+            format!("{open} ({} new, {fixed}{})", number(changes.opened), causes(changes))
+        }
+        Some(changes) if changes.full_week && changes.net() == 0 => {
+            format!("Critical and high findings are unchanged at {}", number(severe))
+        }
+        Some(changes) if changes.full_week => {
+            let percent = (changes.net().unsigned_abs() * 100).checked_div(changes.opening);
+            let percent = percent.filter(|percent| *percent > 0);
             let amount =
                 percent.map_or_else(|| format!("to {}", number(severe)), |it| format!("{it}%"));
-            let verb = if change < 0 { "fell" } else { "rose" };
+            let verb = if changes.net() < 0 { "fell" } else { "rose" };
             format!("Critical and high findings {verb} {amount}")
         }
-    };
+        Some(_) | None => open,
+    }
+}
+
+/// `exploited` is the most urgent known exploited vulnerability.
+pub(super) fn headline(
+    severe: u64,
+    changes: Option<&FindingChanges>,
+    exploited: Option<&FindingRow>,
+) -> String {
+    let state = state(severe, changes);
     let Some(row) = exploited else { return state };
-    let link = if change.is_some_and(|change| change < 0) { "but" } else { "and" };
-    let (id, assets) = (&row.vulnerability.id, assets(row));
-    format!("{state}, {link} known exploited {id} is open in {assets}")
+
+    let link = if state.contains(" fell ") { "but" } else { "and" };
+    format!("{state}, {link} known exploited {} is open in {}", row.vulnerability.id, assets(row))
+}
+
+/// States the opening count, the changes and the closing count.
+pub(super) fn balance(changes: &FindingChanges) -> String {
+    let since = month_and_day(&date(changes.since));
+    let causes =
+        if changes.closed == 0 { String::new() } else { format!(" ({})", causes(changes)) };
+    format!(
+        "Since {since}, critical and high findings went from {} to {}: {} new and {} closed{causes}.",
+        number(changes.opening),
+        number(changes.closing),
+        number(changes.opened),
+        number(changes.closed),
+    )
 }
 
 fn assets(row: &FindingRow) -> String {
@@ -170,14 +222,35 @@ mod tests {
 
     #[test]
     fn the_headline_describes_the_change() {
-        for (severe, change, expected) in [
-            (1_200, None, "1,200 critical and high findings are open"),
-            (88, Some(-12), "Critical and high findings fell 12%"),
-            (5, Some(5), "Critical and high findings rose to 5"),
-            (1_001, Some(1), "Critical and high findings rose to 1,001"),
-            (7, Some(0), "Critical and high findings are unchanged at 7"),
+        let week = |opening, opened, fixed, accepted| {
+            let closed = fixed + accepted;
+            let closing = opening + opened - closed;
+            FindingChanges {
+                full_week: true,
+                opening,
+                opened,
+                closed,
+                fixed,
+                accepted,
+                closing,
+                ..Default::default()
+            }
+        };
+        for (changes, expected) in [
+            (
+                FindingChanges { full_week: false, ..week(0, 1_200, 0, 0) },
+                "1,200 critical and high findings are open",
+            ),
+            (week(100, 0, 12, 0), "Critical and high findings fell 12%"),
+            (week(0, 5, 0, 0), "Critical and high findings rose to 5"),
+            (week(1_000, 1, 0, 0), "Critical and high findings rose to 1,001"),
+            (week(7, 2, 2, 0), "Critical and high findings are unchanged at 7"),
+            (
+                week(100, 2, 0, 50),
+                "52 critical and high findings are open (2 new, 0 fixed, 50 accepted)",
+            ),
         ] {
-            assert_eq!(headline(severe, change, None), expected);
+            assert_eq!(headline(changes.closing, Some(&changes), None), expected);
         }
         assert_eq!(period(Timestamp(1_798_006_911_000)), "Dec 16 – Dec 23, 2026");
     }

@@ -31,7 +31,7 @@ struct Draft {
     /// `None` notifies the teams.
     action: Option<DecisionAction>,
     scope: DecisionScope,
-    /// The vulnerability whose page the visitor came from. Empty for the Findings page.
+    /// The vulnerability or image whose page the visitor came from. Empty for the Findings page.
     from: String,
 }
 
@@ -75,6 +75,9 @@ impl Draft {
     fn list(&self, done: &str) -> String {
         let (path, mut query) = match self.from.as_str() {
             "" => ("/findings".to_owned(), links::parse_query(&self.selection.filter)),
+            digest if digest.starts_with("sha256:") => {
+                (format!("/images/{}/vulnerabilities", encode(digest)), BTreeMap::new())
+            }
             id => (format!("/vulnerabilities/{}", encode(id)), BTreeMap::new()),
         };
         query.insert("done".to_owned(), done.to_owned());
@@ -167,6 +170,11 @@ pub(crate) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
         let text = "The scope has changed. Check the new preview, then submit the form again.";
         return Err(PageError::new(StatusCode::CONFLICT, text));
     }
+    if form.is_checked("has_exploited") && !form.is_checked("exploited") {
+        let text = "Confirm the known exploited findings, or remove them from the selection.";
+        return Err(PageError::invalid(text));
+    }
+
     let field = |name: &str, owner| form.optional(name).filter(|_| action == owner);
     let body = DecisionRequest {
         selection: draft.selection.clone(),

@@ -5,8 +5,8 @@ use crate::form::Form;
 use crate::links;
 use crate::page::{PageError, Visit, if_allowed};
 use futures::future::try_join_all;
-use kedge_api::kedge::decisions::{DecisionStatus, ListDecisions, ListDecisionsQuery};
 use kedge_api::kedge::triage::{DeleteView, ListViews, PutView, SavedView, ViewRequest};
+use kedge_api::kedge::waivers::{ListWaivers, ListWaiversQuery};
 use minijinja::value::Serde;
 use minijinja::{Value, context};
 
@@ -34,11 +34,10 @@ pub(super) async fn built_in(visit: &Visit, current: &Parameters) -> Result<Vec<
     Ok(views.collect())
 }
 
-/// Returns the number of decisions that await approval, if the visitor may list decisions.
+/// Returns the number of requests that await approval, if the visitor may list them.
 pub(super) async fn pending_count(visit: &Visit) -> Result<Option<usize>, PageError> {
-    let status = Some(DecisionStatus::Pending);
-    let query = ListDecisionsQuery { status, limit: Some(0), ..Default::default() };
-    Ok(if_allowed(visit.client.call(ListDecisions { query }).await)?.map(|list| list.total))
+    let query = ListWaiversQuery { limit: Some(0), ..Default::default() };
+    Ok(if_allowed(visit.client.call(ListWaivers { query }).await)?.map(|list| list.counts.pending))
 }
 
 pub(super) async fn saved(visit: &Visit) -> Result<Vec<SavedView>, PageError> {

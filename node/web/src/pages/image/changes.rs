@@ -1,10 +1,11 @@
 //! Compares an image with another image, such as the tag's previous image or the base image.
 
 use super::{digest, head};
-use crate::page::{Content, Visit};
+use crate::page::{Content, Visit, if_allowed};
 use futures::join;
 use kedge_api::anchore::ancestors::ImageAncestor;
 use kedge_api::anchore::images::{AnalysisStatus, AnchoreImage, GetImageAncestors};
+use kedge_api::kedge::builds::GetImageBuild;
 use kedge_api::kedge::changes::{GetImageChanges, ImageChangesQuery};
 use kedge_api::kedge::images::{SearchImages, SearchImagesQuery};
 use minijinja::value::Serde;
@@ -17,7 +18,7 @@ fn offer(digest: &str, label: &str, at: Option<&str>) -> Value {
     context! { digest, label, at }
 }
 
-/// Returns the candidates for comparison, most likely first: other images in the repository, then
+/// Returns the candidates for comparison: other images in the repository, then
 /// base images.
 fn offers(
     own: &AnchoreImage,
@@ -37,6 +38,14 @@ fn offers(
     all
 }
 
+/// Returns the image that an earlier version of one of its tags pointed to.
+fn earlier_digest(own: &AnchoreImage, others: &[AnchoreImage]) -> Option<String> {
+    let is_own = |tag: &String| own.image_detail.iter().any(|detail| detail.full_tag == *tag);
+    let shares_tag = |it: &&AnchoreImage| it.image_detail.iter().any(|it| is_own(&it.full_tag));
+    let earlier = others.iter().filter(|it| it.created_at < own.created_at).filter(shares_tag);
+    earlier.max_by_key(|it| it.created_at).map(|it| it.image_digest.to_string())
+}
+
 pub(crate) async fn show(visit: Visit) -> Content {
     let (image, head) = head(&visit, "changes").await?;
     let repository = image.image_detail.first().map(|detail| detail.repo.clone());
@@ -47,13 +56,20 @@ pub(crate) async fn show(visit: Visit) -> Content {
         limit: Some(OFFERED),
         ..Default::default()
     };
-    let (others, ancestors) = join!(
+    let (others, build, ancestors) = join!(
         visit.client.call(SearchImages { query }),
+        visit.client.call(GetImageBuild { image_digest: digest(&visit) }),
         visit.client.call(GetImageAncestors { image_digest: digest(&visit) }),
     );
-    let offers = offers(&image, others?.images, &ancestors?);
-    let first = offers.first().and_then(|offer| offer.get_attr("digest").ok());
-    let from = visit.query("from").map(str::to_owned).or(first.map(|digest| digest.to_string()));
+    let others = others?.images;
+    let ancestors = if_allowed(ancestors)?.unwrap_or_default();
+
+    // The default is never a newer build, which would swap new and resolved findings.
+    let from = visit.query_text("from").or_else(|| earlier_digest(&image, &others));
+    let from = from.or(build?.previous);
+    let from = from.or_else(|| ancestors.first().map(|it| it.image_digest.to_string()));
+
+    let offers = offers(&image, others, &ancestors);
     let changes = match &from {
         Some(from) => {
             let query = ImageChangesQuery { from: from.clone() };

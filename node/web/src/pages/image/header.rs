@@ -9,6 +9,7 @@ use kedge_api::anchore::checks::{CheckQuery, GetImagePolicyCheckByDigest};
 use kedge_api::anchore::content::GetImageSbomNativeJson;
 use kedge_api::anchore::feeds::GetSystemFeeds;
 use kedge_api::anchore::images::{AnalysisStatus, AnchoreImage};
+use kedge_api::kedge::builds::GetImageBuild;
 use kedge_api::kedge::finding_list::ALL_STATES;
 use kedge_api::kedge::generations::{FeedStatus, GetFeedStatus};
 use kedge_api::kedge::running::{ListRunningImages, RunningQuery};
@@ -34,9 +35,10 @@ pub(super) async fn head(visit: &Visit, tab: &str) -> Result<(AnchoreImage, Valu
     );
     // The evaluation may add a verdict to the history, so the counts come afterward.
     let ids = vec![image.image_digest.to_string()];
-    let (totals, rows, signatures) = join!(
+    let (totals, rows, build, signatures) = join!(
         totals(visit, &image),
         assets::by_id(visit, ids),
+        visit.client.call(GetImageBuild { image_digest: digest(visit) }),
         visit.client.call(GetImageSignatures { image_digest: digest(visit) })
     );
     let (latest, evaluated_tag) = evaluation?.unzip();
@@ -44,6 +46,7 @@ pub(super) async fn head(visit: &Visit, tab: &str) -> Result<(AnchoreImage, Valu
         tab,
         evaluated_tag,
         totals,
+        build => build.ok().map(Serde),
         signatures_problem => signatures.as_ref().err().map(PageError::value),
         signatures => Serde(signatures.unwrap_or_default()),
         asset => rows.unwrap_or_default().into_values().next().map(Serde),

@@ -15,7 +15,7 @@ use minijinja::context;
 use minijinja::value::Serde;
 use serde::Serialize;
 use serde_json::Value;
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 /// Maps a package ID to the number of the layer with its first location. The lowest layer is 1.
 pub(super) struct PackageLayers(HashMap<String, usize>);
@@ -45,6 +45,19 @@ impl PackageLayers {
             Some((package["id"].as_str()?.to_owned(), index + 1))
         });
         Self(entries.collect())
+    }
+
+    /// Returns the names and versions of a layer's packages.
+    pub(super) fn packages<'a>(
+        &self,
+        sbom: &'a Value,
+        layer: usize,
+    ) -> HashSet<(&'a str, &'a str)> {
+        let entry = |package: &'a Value| {
+            let is_own = self.number(package["id"].as_str()?) == Some(layer);
+            package["name"].as_str().zip(package["version"].as_str()).filter(|_| is_own)
+        };
+        items(&sbom["packages"]).iter().filter_map(entry).collect()
     }
 
     pub(super) fn number(&self, package_id: &str) -> Option<usize> {

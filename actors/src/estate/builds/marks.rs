@@ -1,0 +1,129 @@
+//! Keeps the replicated marks of superseded builds equal to the plan.
+
+use super::{BuildStatus, PlannedBuild};
+use crate::checks::names::ImageNames;
+use crate::estate::{Estate, off_thread};
+use crate::limits::BUILDS_PAUSE_FACTOR;
+use crate::runtime::fault::Fault;
+use kedge_artifact::digest::Digest;
+use kedge_model::account::AccountState;
+use kedge_model::build::{Change, LEVEL, Replacement};
+use kedge_model::limits::BUILDS_MARKED_MAX;
+use kedge_model::tokens::AccountName;
+use kedge_state::row::StateError;
+use kedge_state::{account, build, image, version};
+use kedge_storage::keyspaces::Keyspace;
+use kedge_storage::kv::View;
+use std::collections::HashSet;
+use tokio::time::Instant;
+
+/// The rows that a plan depends on.
+const INPUTS: [Keyspace; 9] = [
+    Keyspace::Images,
+    Keyspace::Tags,
+    Keyspace::Inventories,
+    Keyspace::ApplicationVersions,
+    Keyspace::ApplicationArtifacts,
+    Keyspace::EndsOfSupport,
+    Keyspace::Pins,
+    Keyspace::BuildSettings,
+    Keyspace::Supersessions,
+];
+
+/// Lets the periodic task skip the runs that cannot change anything.
+#[derive(Default)]
+pub(in crate::estate) struct Progress {
+    revisions: Option<Vec<u64>>,
+    /// The table learns of an entry shortly after it is applied, so one run is not enough.
+    is_confirmed: bool,
+    paused_until: Option<Instant>,
+}
+
+impl Estate {
+    /// Updates the marks of all accounts. Returns the number of changed images.
+    pub(crate) async fn mark_all_builds(&self) -> Result<u64, Fault> {
+        let handle = &self.indexer.shared.handle;
+        let mut progress = self.build_progress.lock().await;
+        let started = Instant::now();
+
+        let revisions: Option<Vec<u64>> = INPUTS.iter().map(|it| handle.revision(*it)).collect();
+        let is_unchanged = revisions.is_some() && revisions == progress.revisions;
+        let is_paused = progress.paused_until.is_some_and(|until| started < until);
+        if (is_unchanged && progress.is_confirmed) || is_paused {
+            return Ok(0);
+        }
+
+        // A failure in one account must not stop the others.
+        let mut results = Vec::new();
+        for account in handle.read(account::list)? {
+            if account.state == AccountState::Enabled {
+                results.push(self.mark_builds(&account.name).await);
+            }
+        }
+
+        let is_complete = results.iter().all(|result| matches!(result, Ok(Some(_))));
+        let paused_until = Some(Instant::now() + started.elapsed() * BUILDS_PAUSE_FACTOR);
+        *progress = Progress { revisions, is_confirmed: is_unchanged && is_complete, paused_until };
+        results.into_iter().map(|result| Ok(result?.unwrap_or(0))).sum()
+    }
+
+    /// Updates the marks of one account. Returns the number of changed images, or `None` while the
+    /// node is still reading build times.
+    pub async fn mark_builds(&self, account: &AccountName) -> Result<Option<u64>, Fault> {
+        let shared = &self.indexer.shared;
+        let settings = shared.handle.read(|view| build::settings(view, account))?;
+        let level = shared.handle.read(version::level)?;
+        let Some(settings) = settings.filter(|_| level >= LEVEL) else { return Ok(Some(0)) };
+
+        let plan = if settings.is_enabled {
+            self.plan_builds(account, &settings, None).await?
+        } else {
+            Some(Vec::new())
+        };
+        let Some(plan) = plan else { return Ok(None) };
+
+        let handle = shared.handle.clone();
+        let owner = account.clone();
+        let compare = move || Ok(handle.read(|view| differences(view, &owner, &plan))?);
+        let (superseded, current) = off_thread(compare).await?;
+
+        for images in current.chunks(BUILDS_MARKED_MAX) {
+            let account = account.clone();
+            let change = Change::Mark { account, superseded: Vec::new(), current: images.to_vec() };
+            shared.propose(change.into()).await?;
+        }
+        for images in superseded.chunks(BUILDS_MARKED_MAX) {
+            let account = account.clone();
+            let change = Change::Mark { account, superseded: images.to_vec(), current: Vec::new() };
+            shared.propose(change.into()).await?;
+        }
+        Ok(Some((superseded.len() + current.len()) as u64))
+    }
+}
+
+/// Returns the images to mark, and the images whose marks are no longer right.
+fn differences(
+    view: &dyn View,
+    account: &AccountName,
+    plan: &[PlannedBuild],
+) -> Result<(Vec<Replacement>, Vec<Digest>), StateError> {
+    let marks = build::supersessions(view, account)?;
+    let mut outdated: HashSet<Digest> = marks.into_iter().map(|mark| mark.image).collect();
+
+    let mut superseded = Vec::new();
+    for PlannedBuild { asset, status, updated_at } in plan {
+        let (BuildStatus::Superseded(by, _), Some(updated_at)) = (status, updated_at) else {
+            continue;
+        };
+        if outdated.remove(&asset.digest) {
+            continue;
+        }
+
+        // The table may not have the image's newest tag yet.
+        let Some(row) = image::brief(view, account, &asset.digest)? else { continue };
+        if ImageNames::read(view, &row)?.current == asset.tags() {
+            superseded.push(Replacement { image: asset.digest, by: *by, updated_at: *updated_at });
+        }
+    }
+    Ok((superseded, outdated.into_iter().collect()))
+}

@@ -1,0 +1,107 @@
+//! Counts the findings of a table for the ledger. Blocks.
+
+use super::holdings::{Count, Fate, Group, Holdings};
+use crate::estate::finding_list::cache::Cache;
+use crate::estate::finding_list::details::prefix;
+use crate::estate::finding_list::record::State;
+use crate::estate::finding_list::table::{Entry, Table};
+use kedge_artifact::advisory::SeverityRank;
+use kedge_estate::Numbers;
+use std::collections::{BTreeMap, HashMap, HashSet};
+
+pub(super) fn holdings(cache: &Cache, current: &Numbers, earlier: &Holdings) -> Holdings {
+    let table = &cache.table;
+    let (mut groups, positions) = groups(cache, current);
+
+    let known: HashSet<u64> = earlier.0.iter().flat_map(|group| group.assets.clone()).collect();
+    let is_new = |number: &u32| !known.contains(&prefix(&table.asset(*number).digest));
+    let arrivals: Numbers = current.iter().filter(is_new).collect();
+    let arrivals = table.padded(&arrivals);
+    let current = table.padded(current);
+
+    let earlier_keys: HashSet<u32> = if arrivals.is_empty() {
+        HashSet::new()
+    } else {
+        earlier.0.iter().flat_map(|group| &group.counts).map(|count| count.key).collect()
+    };
+
+    let is_present = |it: &&Entry| it.record.state != State::Suppressed && !it.copies.is_empty();
+    let mut entries: Vec<&Entry> = table.entries.iter().filter(is_present).collect();
+    entries.sort_unstable_by_key(|entry| entry.key.short());
+
+    for entry in entries {
+        let key = entry.key.short();
+        if earlier_keys.contains(&key) {
+            for number in &entry.copies[0] & &arrivals {
+                groups[positions[number as usize]].arrived_keys.push(key);
+            }
+        }
+        if entry.record.severity < SeverityRank::High {
+            continue;
+        }
+
+        for copies in &entry.copies {
+            let all = copies & &current;
+            let open = match entry.record.state {
+                State::Open => cache.overlay.undecided(entry, all.clone()),
+                State::Accepted | State::NotAffected | State::Suppressed | State::Fixed => {
+                    Numbers::new()
+                }
+            };
+
+            open.iter()
+                .for_each(|number| last(&mut groups[positions[number as usize]], key).open += 1);
+            for number in all - open {
+                last(&mut groups[positions[number as usize]], key).accepted += 1;
+            }
+        }
+    }
+    Holdings(groups)
+}
+
+/// Returns the count of a key that is not lower than any other in the group.
+fn last(group: &mut Group, key: u32) -> &mut Count {
+    if group.counts.last().is_none_or(|count| count.key != key) {
+        group.counts.push(Count { key, ..Count::default() });
+    }
+    group.counts.last_mut().expect("a count was just added if there was none")
+}
+
+/// Returns the groups without counts, and for each asset number the position of its group.
+fn groups(cache: &Cache, current: &Numbers) -> (Vec<Group>, Vec<usize>) {
+    let table = &cache.table;
+    let mut members: BTreeMap<(&str, &str), Vec<u32>> = BTreeMap::new();
+    for number in current {
+        let repository = table.asset(number).repository();
+        members.entry((cache.teams.of(number), repository)).or_default().push(number);
+    }
+
+    let mut groups = Vec::with_capacity(members.len());
+    let mut positions = vec![0; table.number_limit()];
+    for ((team, repository), numbers) in members {
+        let mut group =
+            Group { team: team.to_owned(), repository: repository.to_owned(), ..Group::default() };
+        for number in numbers {
+            let asset = table.asset(number);
+            positions[number as usize] = groups.len();
+            group.assets.push(prefix(&asset.digest));
+            group.is_unchecked |= !table.checked.contains(number);
+            group.is_waiting |= !asset.is_analyzed() && asset.failure.is_none();
+        }
+
+        group.assets.sort_unstable();
+        groups.push(group);
+    }
+    (groups, positions)
+}
+
+pub(super) fn fates(table: &Table, current: &Numbers) -> impl Fn(u64) -> Fate + use<> {
+    let fate = |number| if current.contains(number) { Fate::Moved } else { Fate::Older };
+    let known: HashMap<u64, Fate> = table
+        .sets
+        .all
+        .iter()
+        .map(|number| (prefix(&table.asset(number).digest), fate(number)))
+        .collect();
+    move |asset| known.get(&asset).copied().unwrap_or(Fate::Deleted)
+}

@@ -1,0 +1,290 @@
+//! The critical and high findings of an account at one time, counted by team and repository. Does no
+//! I/O.
+
+use kedge_model::ledger::Movement;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, HashMap};
+
+/// Bytes of an encoded [`Count`].
+const COUNT_BYTES: usize = 12;
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(super) struct Holdings(pub(super) Vec<Group>);
+
+/// The current assets of one team in one repository.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Group {
+    pub(super) team: String,
+    pub(super) repository: String,
+    /// The first bytes of each digest.
+    pub(super) assets: Vec<u64>,
+    /// Sorted by key.
+    #[serde(skip)]
+    pub(super) counts: Vec<Count>,
+    /// The sorted keys that the assets which are new in the group have, at any severity.
+    #[serde(skip)]
+    pub(super) arrived_keys: Vec<u32>,
+    /// Whether the findings of an asset are unknown.
+    #[serde(skip)]
+    pub(super) is_unchecked: bool,
+    /// Whether an asset is waiting for its analysis.
+    #[serde(skip)]
+    pub(super) is_waiting: bool,
+}
+
+/// The findings of one vulnerability in any version of one package.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) struct Count {
+    pub(super) key: u32,
+    pub(super) open: u32,
+    pub(super) accepted: u32,
+}
+
+/// What became of an asset that left its group.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Fate {
+    Deleted,
+    Older,
+    /// It has another team or name now.
+    Moved,
+}
+
+impl Group {
+    fn count(&self, key: u32) -> Option<&Count> {
+        self.counts.binary_search_by_key(&key, |count| count.key).ok().map(|at| &self.counts[at])
+    }
+
+    fn open_count(&self) -> u64 {
+        self.counts.iter().map(|count| u64::from(count.open)).sum()
+    }
+}
+
+impl Holdings {
+    /// Writes a line of JSON with the groups and their lengths, followed by the counts. The result is
+    /// stored, so the format must not change.
+    pub(super) fn encode(&self) -> Vec<u8> {
+        let header: Vec<(&Group, usize)> = self.0.iter().map(|it| (it, it.counts.len())).collect();
+        let mut bytes = serde_json::to_vec(&header).expect("it has no maps");
+        bytes.push(b'\n');
+
+        for Count { key, open, accepted } in self.0.iter().flat_map(|group| &group.counts) {
+            [key, open, accepted].iter().for_each(|number| bytes.extend(number.to_le_bytes()));
+        }
+        bytes
+    }
+
+    pub(super) fn decode(bytes: &[u8]) -> Option<Self> {
+        let (header, rest) = bytes.split_at(bytes.iter().position(|byte| *byte == b'\n')?);
+        let header: Vec<(Group, usize)> = serde_json::from_slice(header).ok()?;
+
+        let mut counts = rest[1..].as_chunks::<COUNT_BYTES>().0.iter().map(|bytes| {
+            let number = |at: usize| u32::from_le_bytes(bytes.as_chunks::<4>().0[at]);
+            Count { key: number(0), open: number(1), accepted: number(2) }
+        });
+        let fill = |(group, length): (Group, usize)| {
+            let counts: Vec<Count> = counts.by_ref().take(length).collect();
+            (counts.len() == length).then_some(Group { counts, ..group })
+        };
+        header.into_iter().map(fill).collect::<Option<_>>().map(Self)
+    }
+
+    /// Keeps the earlier findings of the groups that wait for an analysis. Otherwise the findings
+    /// would close now and open again.
+    pub(super) fn keep_waiting(&mut self, earlier: &Self) {
+        let known: HashMap<_, _> =
+            earlier.0.iter().map(|it| ((&it.team, &it.repository), it)).collect();
+        for group in self.0.iter_mut().filter(|group| group.is_waiting) {
+            if let Some(old) = known.get(&(&group.team, &group.repository)) {
+                group.clone_from(old);
+            }
+        }
+    }
+
+    /// Returns the movement of each team from `earlier` to these holdings.
+    pub(super) fn since(
+        &self,
+        earlier: &Self,
+        fate: &dyn Fn(u64) -> Fate,
+    ) -> BTreeMap<String, Movement> {
+        let mut teams: BTreeMap<String, Movement> = BTreeMap::new();
+        let none = Group::default();
+
+        for (old, new) in pairs(earlier, self) {
+            let before = old.map_or(0, Group::open_count);
+            let old_team = &old.or(new).unwrap_or(&none).team;
+            let new_team = &new.or(old).unwrap_or(&none).team;
+
+            let giver = teams.entry(old_team.clone()).or_default();
+            giver.opening += before;
+            giver.transferred -= before.cast_signed();
+
+            let taker = teams.entry(new_team.clone()).or_default();
+            taker.transferred += before.cast_signed();
+            taker.extend(&compare(old.unwrap_or(&none), new.unwrap_or(&none), fate));
+        }
+
+        teams.retain(|_, movement| *movement != Movement::default());
+        teams
+    }
+}
+
+/// Pairs the groups of one repository: first those of the same team, and then any others.
+fn pairs<'a>(old: &'a Holdings, new: &'a Holdings) -> Vec<(Option<&'a Group>, Option<&'a Group>)> {
+    let mut repositories: HashMap<&str, (Vec<&Group>, Vec<&Group>)> = HashMap::new();
+    old.0.iter().for_each(|group| repositories.entry(&group.repository).or_default().0.push(group));
+    new.0.iter().for_each(|group| repositories.entry(&group.repository).or_default().1.push(group));
+
+    let mut pairs = Vec::new();
+    for (old, mut new) in repositories.into_values() {
+        let mut unpaired = Vec::new();
+        for group in old {
+            match new.iter().position(|it| it.team == group.team) {
+                Some(position) => pairs.push((Some(group), Some(new.remove(position)))),
+                None => unpaired.push(group),
+            }
+        }
+
+        pairs.extend(unpaired.into_iter().map(|group| (Some(group), new.pop())));
+        pairs.extend(new.into_iter().map(|group| (None, Some(group))));
+    }
+    pairs
+}
+
+/// Returns the opened and closed findings of a group.
+fn compare(old: &Group, new: &Group, fate: &dyn Fn(u64) -> Fate) -> Movement {
+    let departed = old.assets.iter().filter(|asset| new.assets.binary_search(asset).is_err());
+    let fates: Vec<Fate> = departed.map(|asset| fate(*asset)).collect();
+    let has_arrivals = new.assets.iter().any(|asset| old.assets.binary_search(asset).is_err());
+
+    let is_reassessed = fates.iter().all(|fate| *fate == Fate::Moved);
+    let is_deleted = new.assets.is_empty() || !(has_arrivals || fates.contains(&Fate::Older));
+
+    let mut movement = Movement::default();
+    for count in &new.counts {
+        let before = old.count(count.key).copied().unwrap_or_default();
+        let closed = before.open.saturating_sub(count.open);
+
+        // These were opened and accepted in the same period.
+        let accepted = u64::from(count.accepted.saturating_sub(before.accepted + closed));
+        movement.opened += u64::from(count.open.saturating_sub(before.open)) + accepted;
+        movement.accepted += accepted;
+    }
+
+    for before in &old.counts {
+        let after = new.count(before.key);
+        let closed = before.open.saturating_sub(after.map_or(0, |it| it.open));
+        if closed == 0 {
+            continue;
+        }
+
+        let accepted =
+            closed.min(after.map_or(0, |it| it.accepted.saturating_sub(before.accepted)));
+        movement.accepted += u64::from(accepted);
+
+        let is_carried = new.arrived_keys.binary_search(&before.key).is_ok();
+        let is_present = if has_arrivals { is_carried } else { after.is_some() };
+        let cause = if is_reassessed {
+            &mut movement.reassessed
+        } else if is_deleted {
+            &mut movement.deleted
+        } else if is_present || new.is_unchecked {
+            &mut movement.superseded
+        } else {
+            &mut movement.fixed
+        };
+        *cause += u64::from(closed - accepted);
+    }
+    movement
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const DELETED: u64 = 9;
+
+    /// A group in which one key has these numbers of open and accepted findings.
+    fn group(team: &str, assets: &[u64], open: u32, accepted: u32) -> Group {
+        let counts = Some(Count { key: 1, open, accepted }).filter(|_| open + accepted > 0);
+        Group {
+            team: team.to_owned(),
+            repository: "app".to_owned(),
+            assets: assets.to_vec(),
+            counts: counts.into_iter().collect(),
+            ..Group::default()
+        }
+    }
+
+    fn movements(old: Group, new: Option<Group>) -> BTreeMap<String, Movement> {
+        let fate = |asset| if asset == DELETED { Fate::Deleted } else { Fate::Older };
+        let new = Holdings(new.into_iter().collect());
+        let teams = new.since(&Holdings(vec![old]), &fate);
+
+        let closing: u64 = teams.values().map(Movement::closing).sum();
+        assert_eq!(closing, new.0.iter().map(Group::open_count).sum::<u64>());
+        teams
+    }
+
+    fn movement(old: Group, new: Group) -> Movement {
+        Movement { opening: 0, ..movements(old, Some(new))["shop"] }
+    }
+
+    #[test]
+    fn a_rebuild_with_the_same_finding_changes_nothing() {
+        let rebuilt = Group { arrived_keys: vec![1], ..group("shop", &[2], 1, 0) };
+        assert_eq!(movement(group("shop", &[1], 1, 0), rebuilt), Movement::default());
+    }
+
+    #[test]
+    fn a_finding_is_fixed_if_the_new_build_lacks_it() {
+        let fixed = movement(group("shop", &[1, 2], 2, 0), group("shop", &[1, 3], 1, 0));
+        assert_eq!(fixed, Movement { fixed: 1, ..Movement::default() });
+    }
+
+    #[test]
+    fn a_finding_is_superseded_if_a_current_build_has_it_or_is_unchecked() {
+        let expected = Movement { superseded: 1, ..Movement::default() };
+        assert_eq!(movement(group("shop", &[1, 2], 2, 0), group("shop", &[2], 1, 0)), expected);
+
+        let failed = Group { is_unchecked: true, ..group("shop", &[2], 0, 0) };
+        assert_eq!(movement(group("shop", &[1], 1, 0), failed), expected);
+    }
+
+    #[test]
+    fn accepting_deleting_and_rerating_are_not_fixes() {
+        let old = || group("shop", &[1, DELETED], 2, 0);
+        let none = Movement::default();
+
+        let accepted = movement(old(), group("shop", &[1, DELETED], 0, 2));
+        assert_eq!(accepted, Movement { accepted: 2, ..none });
+        assert_eq!(movement(old(), group("shop", &[1], 0, 0)), Movement { deleted: 2, ..none });
+        assert_eq!(movements(old(), None)["shop"].deleted, 2);
+
+        let rerated = movement(old(), group("shop", &[1, DELETED], 0, 0));
+        assert_eq!(rerated, Movement { reassessed: 2, ..none });
+    }
+
+    #[test]
+    fn a_new_finding_that_is_already_accepted_counts_as_both() {
+        let accepted = movement(group("shop", &[1], 0, 0), group("shop", &[1], 0, 1));
+        assert_eq!(accepted, Movement { opened: 1, accepted: 1, ..Movement::default() });
+    }
+
+    #[test]
+    fn a_repository_takes_its_findings_to_its_new_team() {
+        let teams = movements(group("none", &[1], 3, 0), Some(group("shop", &[1], 3, 0)));
+        assert_eq!(teams["none"], Movement { opening: 3, transferred: -3, ..Movement::default() });
+        assert_eq!(teams["shop"], Movement { transferred: 3, ..Movement::default() });
+    }
+
+    #[test]
+    fn the_stored_format_is_stable() {
+        let holdings = Holdings(vec![group("shop", &[7], 2, 3)]);
+        let header = br#"[[{"team":"shop","repository":"app","assets":[7]},1]]"#;
+        let bytes = [&header[..], b"\n\x01\0\0\0\x02\0\0\0\x03\0\0\0"].concat();
+
+        assert_eq!(holdings.encode(), bytes);
+        assert_eq!(Holdings::decode(&bytes), Some(holdings));
+        assert_eq!(Holdings::decode(&bytes[..bytes.len() - 1]), None);
+    }
+}

@@ -1,0 +1,160 @@
+//! Records and reports how the open critical and high findings of each team change. See
+//! `docs/decisions/046-ledger.md`.
+
+mod count;
+mod holdings;
+
+use super::filter::AssetFilter;
+use crate::estate::{Estate, off_thread};
+use crate::runtime::fault::Fault;
+use holdings::Holdings;
+use kedge_artifact::time::Timestamp;
+use kedge_model::ledger::{Baseline, Change, LEVEL, Movement, OTHER_TEAMS};
+use kedge_model::limits::LEDGER_TEAMS_MAX;
+use kedge_model::tokens::AccountName;
+use kedge_state::{ledger, version};
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+type Teams = BTreeMap<String, Movement>;
+
+/// The movements from `since` until now.
+#[derive(Debug, Clone)]
+pub struct Movements {
+    pub since: Timestamp,
+    pub teams: Teams,
+}
+
+impl Movements {
+    #[must_use]
+    pub fn total(&self) -> Movement {
+        let mut total = Movement::default();
+        self.teams.values().for_each(|movement| total.add(movement));
+        total
+    }
+}
+
+impl Estate {
+    /// Returns the movements since about `start`. Returns `None` if none are recorded yet, or while
+    /// some assets are being matched. `assets` must select all current assets.
+    pub async fn movements(
+        &self,
+        account: &AccountName,
+        assets: &AssetFilter,
+        start: Timestamp,
+    ) -> Result<Option<Movements>, Fault> {
+        let handle = &self.indexer.shared.handle;
+        let baseline = handle.read(|view| ledger::baseline(view, account))?;
+        let Some(baseline) = baseline else { return Ok(None) };
+
+        // The leader may have added a period since the baseline was read.
+        let mut periods = handle.read(|view| ledger::periods(view, account))?;
+        periods.retain(|period| start < period.end && period.end <= baseline.at);
+
+        let Some(earlier) = self.holdings(baseline).await? else { return Ok(None) };
+        let Some((_, latest)) = self.compare(account, assets, earlier, false).await? else {
+            return Ok(None);
+        };
+
+        let since = periods.first().map_or(baseline.at, |period| period.start).max(start);
+        let recorded = periods.into_iter().map(|period| period.teams.into_iter().collect());
+        let teams = recorded.chain([latest]).reduce(joined).unwrap_or_default();
+        Ok(Some(Movements { since, teams }))
+    }
+
+    /// Ends the current period, unless nothing has changed or some assets are being matched.
+    pub async fn advance_ledger(
+        &self,
+        account: &AccountName,
+        assets: &AssetFilter,
+    ) -> Result<(), Fault> {
+        let shared = &self.indexer.shared;
+        if shared.handle.read(version::level)? < LEVEL {
+            return Ok(());
+        }
+
+        let replaces = shared.handle.read(|view| ledger::baseline(view, account))?;
+        let earlier = match replaces {
+            Some(baseline) => self.holdings(baseline).await?.unwrap_or_default(),
+            None => Holdings::default(),
+        };
+        let Some((holdings, teams)) = self.compare(account, assets, earlier, true).await? else {
+            return Ok(());
+        };
+        if replaces.is_none() && holdings.0.is_empty() {
+            return Ok(());
+        }
+
+        let blob = shared.put_document(off_thread(move || Ok(holdings.encode())).await?).await?;
+        if replaces.is_some_and(|baseline| baseline.blob == blob) {
+            return Ok(());
+        }
+
+        let account = account.clone();
+        let baseline = Baseline { at: shared.now(), blob };
+        let change = Change::Advance { account, replaces, baseline, teams: limited(teams) };
+        shared.propose(change.into()).await?;
+        Ok(())
+    }
+
+    async fn holdings(&self, baseline: Baseline) -> Result<Option<Holdings>, Fault> {
+        let bytes = self.indexer.shared.get_document(baseline.blob).await?;
+        off_thread(move || Ok(Holdings::decode(&bytes))).await
+    }
+
+    async fn compare(
+        &self,
+        account: &AccountName,
+        assets: &AssetFilter,
+        earlier: Holdings,
+        keeps_waiting: bool,
+    ) -> Result<Option<(Holdings, Teams)>, Fault> {
+        let until = self.indexer.prepare_query(Some(account)).await?;
+        let (cache, data) = self.updated(account, assets, until).await?;
+
+        let assets = assets.clone();
+        off_thread(move || {
+            let current = assets.current(&cache.table);
+            let lacks_teams = cache.teams.needs_labels() && !cache.details.missing.is_empty();
+            if data.is_none() || lacks_teams || !cache.pending(&current).is_empty() {
+                return Ok(None);
+            }
+
+            let mut holdings = count::holdings(&cache, &current, &earlier);
+            let fate = count::fates(&cache.table, &current);
+            drop(cache);
+
+            if keeps_waiting {
+                holdings.keep_waiting(&earlier);
+            }
+            let teams = holdings.since(&earlier, &fate);
+            Ok(Some((holdings, teams)))
+        })
+        .await
+    }
+}
+
+/// Appends a later period.
+fn joined(mut teams: Teams, later: Teams) -> Teams {
+    // A team that a period has merged into the others has an opening count of its own later.
+    let has_others = teams.contains_key(OTHER_TEAMS);
+    for (name, movement) in later {
+        let name = if has_others && !teams.contains_key(&name) { OTHER_TEAMS.into() } else { name };
+        teams.entry(name).or_default().extend(&movement);
+    }
+    teams
+}
+
+/// Merges the teams with the fewest findings, so that a period fits in a row.
+fn limited(teams: Teams) -> Vec<(String, Movement)> {
+    let mut teams: Vec<(String, Movement)> = teams.into_iter().collect();
+    if teams.len() <= LEDGER_TEAMS_MAX {
+        return teams;
+    }
+
+    teams.sort_by_key(|(_, movement)| Reverse(movement.opening + movement.opened));
+    let mut others = Movement::default();
+    teams.drain(LEDGER_TEAMS_MAX - 1..).for_each(|(_, movement)| others.add(&movement));
+    teams.push((OTHER_TEAMS.to_owned(), others));
+    teams
+}

@@ -1,0 +1,93 @@
+//! `kedgectl asset settings`: whether newer builds supersede older ones.
+
+use crate::Session;
+use crate::exit::Failure;
+use crate::output::list::{Column, ListOutput, whole, wraps};
+use crate::text;
+use clap::{ArgAction, Args};
+use kedge_api::kedge::builds::{
+    BuildPreview, BuildSettings, GetBuildSettings, PreviewBuildSettings, PreviewedRepository,
+    PutBuildSettings,
+};
+
+#[derive(Debug, Args)]
+pub(crate) struct SettingsArgs {
+    /// Remove superseded builds from the current assets; =false keeps every tag current
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true", require_equals = true, action = ArgAction::Set)]
+    supersede: Option<bool>,
+    /// Set the repositories that keep a line for each minor version, or none; * matches any text
+    #[arg(long, value_name = "PATTERN,…", value_delimiter = ',')]
+    minor_lines: Option<Vec<String>>,
+    /// List the builds that would be superseded, without changing anything
+    #[arg(long)]
+    dry_run: bool,
+    #[command(flatten)]
+    output: ListOutput,
+}
+
+pub(super) async fn run(session: &Session, args: SettingsArgs) -> Result<(), Failure> {
+    let SettingsArgs { supersede, minor_lines, dry_run, output } = args;
+    let client = session.client()?;
+    let mut settings = client.call(GetBuildSettings {}).await?;
+
+    let is_change = supersede.is_some() || minor_lines.is_some();
+    let minor_lines = minor_lines.map(|all| if all == ["none"] { Vec::new() } else { all });
+    let body = BuildSettings {
+        supersede: supersede.unwrap_or(settings.supersede),
+        minor_lines: minor_lines.unwrap_or_else(|| settings.minor_lines.clone()),
+        configured: true,
+    };
+
+    if dry_run {
+        let preview = client.call(PreviewBuildSettings { body }).await?;
+        output.list_in(session.out, "BuildPreview", &preview, &preview.repositories, &COLUMNS)?;
+        report(session, &preview);
+        return Ok(());
+    }
+
+    if is_change {
+        let preview = client.call(PreviewBuildSettings { body: body.clone() }).await?;
+        if preview.image_count > 0 {
+            report(session, &preview);
+            session.confirm(&format!("supersede {}?", builds(&preview)))?;
+        }
+        settings = client.call(PutBuildSettings { body }).await?;
+        session.ui.note("updated the asset settings");
+    }
+
+    let facts = vec![
+        ("supersede builds", if settings.supersede { "yes" } else { "no" }.into()),
+        ("minor lines", settings.minor_lines.join(", ").into()),
+    ];
+    output.object(session.out, "BuildSettings", &settings, facts)
+}
+
+fn builds(preview: &BuildPreview) -> String {
+    text::count_u64(preview.image_count, "build")
+}
+
+fn report(session: &Session, preview: &BuildPreview) {
+    session.ui.note(&format!(
+        "{} would leave the current assets, with {} of {} and {}",
+        builds(preview),
+        preview.finding_count,
+        text::count_u64(preview.total_finding_count, "open finding"),
+        text::count_u64(preview.alert_count, "open alert"),
+    ));
+    for warning in &preview.warnings {
+        session.ui.warn(warning);
+    }
+}
+
+/// Lists the first tags of `count` builds.
+fn tags(first: &[String], count: u64) -> String {
+    let more = if count > first.len() as u64 { " …" } else { "" };
+    format!("{}{more}", first.join(" "))
+}
+
+const COLUMNS: [Column<PreviewedRepository>; 4] = [
+    whole("REPOSITORY", |row| row.name.as_str().into()),
+    whole("BUILDS", |row| row.superseded_count.to_string().into()),
+    wraps("SUPERSEDED", |row| tags(&row.superseded_tags, row.superseded_count).into()),
+    wraps("STAY CURRENT", |row| tags(&row.current_tags, row.current_count).into()),
+];

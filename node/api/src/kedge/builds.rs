@@ -1,0 +1,158 @@
+//! Superseded builds: tagged images that newer builds have replaced.
+
+use crate::routes::Access::InAccount;
+use crate::routes::{ApiFamily, Reads, Repeat};
+use kedge_artifact::time::Timestamp;
+use kedge_model::permission::Permission;
+use serde::{Deserialize, Serialize};
+#[cfg(test)]
+use utoipa::ToSchema;
+
+operations! {
+    ApiFamily::Kedge;
+
+    /// Get the settings for superseded builds
+    GetBuildSettings: GET "/kedge/v1/build-settings", InAccount(Permission::ListImages)
+        => BuildSettings;
+
+    /// Replace the settings for superseded builds, and apply them
+    PutBuildSettings: PUT "/kedge/v1/build-settings", InAccount(Permission::UpdatePolicy),
+        body: BuildSettings => BuildSettings;
+
+    /// Preview the current builds that these settings would supersede
+    PreviewBuildSettings: POST "/kedge/v1/build-settings/preview", InAccount(Permission::ListImages),
+        body: BuildSettings => BuildPreview,
+        .repeat(Repeat::Idempotent).unaudited();
+
+    /// Get whether an image is superseded, and why
+    GetImageBuild: GET "/kedge/v1/images/{image_digest}/build", InAccount(Permission::GetImage),
+        path(image_digest: String) => ImageBuild;
+
+    /// Pin an image, so that it is never superseded
+    PinImage: PUT "/kedge/v1/images/{image_digest}/pin", InAccount(Permission::CreateVulnAnnotation),
+        path(image_digest: String), body: PinRequest => ImageBuild;
+
+    /// Remove the pin of an image
+    UnpinImage: DELETE "/kedge/v1/images/{image_digest}/pin",
+        InAccount(Permission::CreateVulnAnnotation),
+        path(image_digest: String),
+        .reads(Reads::Nothing).status(204);
+
+    /// Get whether an application version is supported
+    GetVersionSupport: GET "/kedge/v1/applications/{application_id}/versions/{application_version_id}/support",
+        InAccount(Permission::GetApplication),
+        path(application_id: String, application_version_id: String) => VersionSupport;
+
+    /// Set whether an application version is supported
+    PutVersionSupport: PUT "/kedge/v1/applications/{application_id}/versions/{application_version_id}/support",
+        InAccount(Permission::UpdateApplication),
+        path(application_id: String, application_version_id: String), body: VersionSupport => VersionSupport;
+}
+
+/// An account's settings for superseded builds.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
+pub struct BuildSettings {
+    /// Whether superseded builds leave the current assets.
+    pub supersede: bool,
+    /// Repositories that keep a line for each minor version, with or without their host. `*` matches
+    /// any text.
+    #[serde(default)]
+    pub minor_lines: Vec<String>,
+    /// False until the account has saved the settings. Ignored in requests.
+    #[serde(default)]
+    pub configured: bool,
+}
+
+/// The builds that would leave the current assets.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
+pub struct BuildPreview {
+    pub image_count: u64,
+    /// Number of their open findings.
+    pub finding_count: u64,
+    /// Number of open findings in all current assets now.
+    pub total_finding_count: u64,
+    /// Number of open alerts that would close.
+    pub alert_count: u64,
+    pub repository_count: u64,
+    /// The 20 repositories with the most such builds.
+    pub repositories: Vec<PreviewedRepository>,
+    /// Reasons why the numbers of findings may be incomplete.
+    pub warnings: Vec<String>,
+}
+
+/// The builds of one repository.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
+pub struct PreviewedRepository {
+    pub name: String,
+    pub superseded_count: u64,
+    pub current_count: u64,
+    /// The tags of up to 20 builds of each kind.
+    pub superseded_tags: Vec<String>,
+    pub current_tags: Vec<String>,
+}
+
+states! {
+    /// `disabled`: the account does not supersede builds. `untagged`: no tag points to the image.
+    /// `newest`: a tag has no newer build in its line. `own_line`: a tag is not a version, commit, date
+    /// or build number. `released`: the image belongs to a supported application version. `pending`:
+    /// the image is not analyzed or not compared yet.
+    BuildStatus {
+        Superseded = "superseded",
+        Disabled = "disabled",
+        Untagged = "untagged",
+        Newest = "newest",
+        OwnLine = "own_line",
+        Running = "running",
+        Pinned = "pinned",
+        Released = "released",
+        Pending = "pending",
+    }
+}
+
+/// Whether an image is superseded, and why.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
+pub struct ImageBuild {
+    #[cfg_attr(test, schema(inline))]
+    pub status: BuildStatus,
+    /// The status as a sentence.
+    pub explanation: String,
+    /// The digest of the newest build that supersedes the image.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub superseded_by: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub superseded_at: Option<Timestamp>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pin: Option<ImagePin>,
+    /// The digest of the build before this one in its line, whether or not builds are superseded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub previous: Option<String>,
+}
+
+/// Keeps an image current.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
+pub struct ImagePin {
+    pub reason: String,
+    pub by: String,
+    pub at: Timestamp,
+}
+
+/// Body of `PUT /kedge/v1/images/{image_digest}/pin`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
+#[serde(deny_unknown_fields)]
+pub struct PinRequest {
+    #[serde(default)]
+    pub reason: String,
+}
+
+/// The images of a supported version are never superseded. A new version is supported.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
+pub struct VersionSupport {
+    pub supported: bool,
+}

@@ -1,0 +1,321 @@
+//! Superseded builds: their settings, the status of one image, and what keeps an image current.
+
+use crate::Context;
+use crate::assets::images::existing_image;
+use crate::error::AppError;
+use crate::findings::list::{Reader, coverage_warnings};
+use crate::handler::Handlers;
+use crate::identity::Identity;
+use crate::limits::BUILD_PREVIEW_NAMES_MAX;
+use kedge_actors::checks::names::ImageNames;
+use kedge_actors::estate::finding_list::FindingQuery;
+use kedge_actors::estate::{BuildStatus, PlannedBuild};
+use kedge_api::kedge::builds as api;
+use kedge_api::kedge::builds::{
+    BuildPreview, BuildSettings, GetBuildSettings, GetImageBuild, GetVersionSupport, ImageBuild,
+    ImagePin, Operations, PinImage, PreviewBuildSettings, PreviewedRepository, PutBuildSettings,
+    PutVersionSupport, UnpinImage, VersionSupport,
+};
+use kedge_artifact::digest::Digest;
+use kedge_model::build::{Change, Settings};
+use kedge_model::image::Image;
+use kedge_model::message;
+use kedge_model::permission::Permission;
+use kedge_model::rejection::{Rejection, RejectionCode};
+use kedge_model::tokens::AccountName;
+use kedge_state::{alert, application, build};
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, HashSet};
+
+pub(crate) fn handlers() -> Handlers<Operations> {
+    Handlers::new()
+        .add(get_build_settings)
+        .add(put_build_settings)
+        .add(preview_build_settings)
+        .add(get_image_build)
+        .add(pin_image)
+        .add(unpin_image)
+        .add(get_version_support)
+        .add(put_version_support)
+}
+
+fn settings(cx: &Context, account: &AccountName) -> Result<BuildSettings, AppError> {
+    let stored = cx.handle().read(|view| build::settings(view, account))?;
+    let configured = stored.is_some();
+
+    let Settings { is_enabled, minor_lines } = stored.unwrap_or_default();
+    Ok(BuildSettings { supersede: is_enabled, minor_lines, configured })
+}
+
+fn from_api(settings: BuildSettings) -> Settings {
+    let mut minor_lines: Vec<String> =
+        settings.minor_lines.iter().map(|it| it.trim().to_owned()).collect();
+    minor_lines.sort_unstable();
+    minor_lines.dedup();
+    Settings { is_enabled: settings.supersede, minor_lines }
+}
+
+/// Applies a change, and updates the marks so that the caller's next request shows its effect.
+async fn change(cx: &Context, caller: &Identity, change: Change) -> Result<(), AppError> {
+    cx.change(caller.caller(), change).await?;
+
+    // The change is stored, and the leader repeats this step.
+    if let Err(error) = cx.system().estate().mark_builds(&caller.account).await {
+        tracing::warn!(account = %caller.account, %error, "failed to update superseded builds, retrying");
+    }
+    Ok(())
+}
+
+async fn get_build_settings(
+    cx: &Context,
+    caller: &Identity,
+    _: GetBuildSettings,
+) -> Result<BuildSettings, AppError> {
+    settings(cx, &caller.account)
+}
+
+async fn put_build_settings(
+    cx: &Context,
+    caller: &Identity,
+    PutBuildSettings { body }: PutBuildSettings,
+) -> Result<BuildSettings, AppError> {
+    change(
+        cx,
+        caller,
+        Change::SetSettings { account: caller.account.clone(), settings: from_api(body) },
+    )
+    .await?;
+    settings(cx, &caller.account)
+}
+
+const fn is_superseded(build: &PlannedBuild) -> bool {
+    matches!(build.status, BuildStatus::Superseded(..))
+}
+
+async fn preview_build_settings(
+    cx: &Context,
+    caller: &Identity,
+    PreviewBuildSettings { body }: PreviewBuildSettings,
+) -> Result<BuildPreview, AppError> {
+    let account = &caller.account;
+    let estate = cx.system().estate();
+    let settings = from_api(body);
+
+    let plan = estate.plan_builds(account, &settings, None).await?;
+    let text = "the node is still reading the build times of images; try again shortly";
+    let mut plan = plan.ok_or_else(|| AppError::refused(409, "selection_incomplete", text))?;
+    plan.retain(|build| {
+        settings.is_enabled && !(is_superseded(build) && build.asset.is_superseded)
+    });
+    let images: HashSet<Digest> =
+        plan.iter().filter(|it| is_superseded(it)).map(|it| it.asset.digest).collect();
+
+    let mut query = FindingQuery {
+        assets: Reader::of_caller(cx, caller).await?.assets,
+        ..FindingQuery::default()
+    };
+    let all = estate.findings(account, query.clone()).await?;
+    query.assets.among = Some(images.clone());
+    let leaving = estate.findings(account, query).await?;
+
+    let owner = account.clone();
+    let alerts =
+        cx.read_blocking(move |handle| handle.read(|view| alert::standing(view, &owner))).await?;
+    let closing =
+        alerts.iter().filter(|alert| alert.closed.is_none() && images.contains(&alert.digest));
+
+    let mut repositories = repositories(plan);
+    let repository_count = repositories.len() as u64;
+    repositories.truncate(BUILD_PREVIEW_NAMES_MAX);
+    Ok(BuildPreview {
+        image_count: images.len() as u64,
+        finding_count: leaving.page.tally.total(),
+        total_finding_count: all.page.tally.total(),
+        alert_count: closing.count() as u64,
+        repository_count,
+        repositories,
+        warnings: if all.coverage.pending > 0 {
+            coverage_warnings(&all.coverage)
+        } else {
+            Vec::new()
+        },
+    })
+}
+
+/// Returns the repositories with superseded builds, those with the most first.
+fn repositories(mut plan: Vec<PlannedBuild>) -> Vec<PreviewedRepository> {
+    plan.sort_by(|a, b| {
+        (b.asset.added_at, b.asset.name()).cmp(&(a.asset.added_at, a.asset.name()))
+    });
+
+    let mut all: BTreeMap<&str, PreviewedRepository> = BTreeMap::new();
+    for build in &plan {
+        let name = build.asset.repository();
+        let row = all.entry(name).or_default();
+        name.clone_into(&mut row.name);
+
+        let (count, tags) = if is_superseded(build) {
+            (&mut row.superseded_count, &mut row.superseded_tags)
+        } else {
+            (&mut row.current_count, &mut row.current_tags)
+        };
+        *count += 1;
+        if tags.len() < BUILD_PREVIEW_NAMES_MAX {
+            tags.push(tag_of(build.asset.name()).to_owned());
+        }
+    }
+
+    let mut rows: Vec<_> = all.into_values().filter(|row| row.superseded_count > 0).collect();
+    rows.sort_by_key(|row| Reverse(row.superseded_count));
+    rows
+}
+
+fn tag_of(name: &str) -> &str {
+    name.rsplit(':').next().unwrap_or(name)
+}
+
+fn explain(status: &BuildStatus) -> (api::BuildStatus, String) {
+    let kept = |cause: &str| {
+        format!("A newer build exists, but this image stays current, because {cause}.")
+    };
+    match status {
+        BuildStatus::Superseded(_, name) => {
+            let text = format!("Superseded by {name}. Its findings and alerts no longer count.");
+            (api::BuildStatus::Superseded, text)
+        }
+        BuildStatus::Newest(name) => {
+            let text =
+                format!("Current, because no analyzed build replaces the tag {}.", tag_of(name));
+            (api::BuildStatus::Newest, text)
+        }
+        BuildStatus::OwnLine(name) => {
+            let tag = tag_of(name);
+            let text = format!(
+                "Current, because the tag {tag} is not a version, commit, date or build number."
+            );
+            (api::BuildStatus::OwnLine, text)
+        }
+        BuildStatus::Running => {
+            (api::BuildStatus::Running, kept("the last report of an agent may show it running"))
+        }
+        BuildStatus::Pinned => (api::BuildStatus::Pinned, kept("it is pinned")),
+        BuildStatus::Released(version) => (
+            api::BuildStatus::Released,
+            kept(&format!("it belongs to the supported version {version}")),
+        ),
+    }
+}
+
+async fn describe(cx: &Context, image: &Image) -> Result<ImageBuild, AppError> {
+    let Image { account, digest, .. } = image;
+    let settings = from_api(settings(cx, account)?);
+    let is_tagged = !cx.handle().read(|view| ImageNames::read(view, image))?.current.is_empty();
+
+    let mut planned = None;
+    if settings.is_enabled && is_tagged {
+        let plan = cx.system().estate().plan_builds(account, &settings, Some(image)).await?;
+        planned = plan
+            .into_iter()
+            .flatten()
+            .find(|build| build.asset.digest == *digest)
+            .map(|it| it.status);
+    }
+
+    // The image is current until it has a mark.
+    let mark = cx.handle().read(|view| build::supersession(view, account, digest))?;
+    planned =
+        planned.filter(|status| mark.is_some() || !matches!(status, BuildStatus::Superseded(..)));
+    let (status, explanation) = match &planned {
+        Some(status) => explain(status),
+        None if !is_tagged => {
+            (api::BuildStatus::Untagged, "No tag points to this image anymore.".to_owned())
+        }
+        None if settings.is_enabled => (
+            api::BuildStatus::Pending,
+            "This image has not been compared with other builds yet.".to_owned(),
+        ),
+        None => (
+            api::BuildStatus::Disabled,
+            "Current, because the account keeps all tagged builds.".to_owned(),
+        ),
+    };
+
+    let superseded_by = if let Some(BuildStatus::Superseded(by, _)) = planned {
+        Some(by.to_string())
+    } else {
+        None
+    };
+    let pin = cx.handle().read(|view| build::pin(view, account, digest))?;
+    let previous = cx.system().estate().previous_build(&settings, image).await?;
+    Ok(ImageBuild {
+        previous: previous.map(|digest| digest.to_string()),
+        status,
+        explanation,
+        superseded_at: mark.map(|mark| mark.at).filter(|_| superseded_by.is_some()),
+        superseded_by,
+        pin: pin.map(|pin| ImagePin { reason: pin.reason, by: pin.by, at: pin.at }),
+    })
+}
+
+async fn get_image_build(
+    cx: &Context,
+    caller: &Identity,
+    GetImageBuild { image_digest }: GetImageBuild,
+) -> Result<ImageBuild, AppError> {
+    describe(cx, &existing_image(cx, caller, &image_digest, Permission::GetImage).await?).await
+}
+
+async fn pin_image(
+    cx: &Context,
+    caller: &Identity,
+    PinImage { image_digest, body }: PinImage,
+) -> Result<ImageBuild, AppError> {
+    let image = existing_image(cx, caller, &image_digest, Permission::CreateVulnAnnotation).await?;
+    let reason = body.reason.trim().to_owned();
+
+    cx.change(
+        caller.caller(),
+        Change::Pin { account: caller.account.clone(), image: image.digest, reason },
+    )
+    .await?;
+    describe(cx, &image).await
+}
+
+async fn unpin_image(
+    cx: &Context,
+    caller: &Identity,
+    UnpinImage { image_digest }: UnpinImage,
+) -> Result<(), AppError> {
+    let image = existing_image(cx, caller, &image_digest, Permission::CreateVulnAnnotation).await?;
+    change(cx, caller, Change::Unpin { account: caller.account.clone(), image: image.digest }).await
+}
+
+async fn get_version_support(
+    cx: &Context,
+    caller: &Identity,
+    GetVersionSupport { application_id, application_version_id }: GetVersionSupport,
+) -> Result<VersionSupport, AppError> {
+    let versions =
+        cx.handle().read(|view| application::versions(view, &caller.account, &application_id))?;
+    let Some(version) = versions.into_iter().find(|version| version.id == application_version_id)
+    else {
+        let text = message::application_part_not_found(&"application version");
+        return Err(Rejection::of(RejectionCode::ApplicationNotFound, text).into());
+    };
+    Ok(VersionSupport { supported: cx.handle().read(|view| build::is_supported(view, &version))? })
+}
+
+async fn put_version_support(
+    cx: &Context,
+    caller: &Identity,
+    PutVersionSupport { application_id, application_version_id, body }: PutVersionSupport,
+) -> Result<VersionSupport, AppError> {
+    let support = Change::SetSupport {
+        account: caller.account.clone(),
+        application: application_id,
+        version: application_version_id,
+        is_supported: body.supported,
+    };
+    change(cx, caller, support).await?;
+    Ok(body)
+}

@@ -1,0 +1,200 @@
+//! Exports an application version's SBOM and the VEX document that applies to it.
+
+use super::{Composition, Member, load_composition, results};
+use crate::error::AppError;
+use crate::handler::Response;
+use crate::identity::Identity;
+use crate::limits::VERSION_MEMBER_CONCURRENCY;
+use crate::{Context, blocking};
+use futures::stream::{StreamExt as _, TryStreamExt as _};
+use http::header::CONTENT_DISPOSITION;
+use kedge_actors::checks::export::{Audience, openvex_of_release};
+use kedge_api::kedge::applications::{ExportVersion, GetVersionSbom, GetVersionVex};
+use kedge_artifact::purl;
+use kedge_artifact::reference::Reference;
+use kedge_artifact::vex::image_products;
+use kedge_model::permission::Permission;
+use kedge_sbom::{Format, Release};
+use kedge_state::application::ArtifactTarget;
+use serde_json::json;
+use std::io::{Cursor, Write as _};
+use zip::ZipWriter;
+use zip::write::SimpleFileOptions;
+
+pub(super) async fn get_version_sbom(
+    cx: &Context,
+    caller: &Identity,
+    GetVersionSbom { application, version, query }: GetVersionSbom,
+) -> Result<Response, AppError> {
+    let format = parse_format(query.format.as_deref().unwrap_or("kedge-json"))?;
+    let composition = load_composition(cx, caller, &application, &version)?;
+
+    let bytes = write_sbom(cx, &composition, format).await?;
+    Ok(Response::bytes(format.media_type(), bytes).with_header(CONTENT_DISPOSITION, "attachment"))
+}
+
+/// Omits members that are missing or not analyzed.
+pub(super) async fn get_version_vex(
+    cx: &Context,
+    caller: &Identity,
+    GetVersionVex { application, version, query }: GetVersionVex,
+) -> Result<Response, AppError> {
+    cx.allow(caller, Permission::ListVulnAnnotations)?;
+    let composition = load_composition(cx, caller, &application, &version)?;
+
+    let bytes = write_vex(cx, caller, &composition, query.internal).await?;
+    Ok(Response::bytes("application/json", bytes).with_header(CONTENT_DISPOSITION, "attachment"))
+}
+
+pub(super) async fn export_version(
+    cx: &Context,
+    caller: &Identity,
+    ExportVersion { application, version, query }: ExportVersion,
+) -> Result<Response, AppError> {
+    cx.allow(caller, Permission::ListVulnAnnotations)?;
+    let format = parse_format(query.format.as_deref().unwrap_or("cyclonedx-json"))?;
+    let composition = load_composition(cx, caller, &application, &version)?;
+    check_complete(&composition)?;
+
+    let stem = file_stem(&composition);
+    let sbom = write_sbom(cx, &composition, format).await?;
+    let vex = write_vex(cx, caller, &composition, query.internal).await?;
+    let files = [
+        (format!("{stem}.{}", extension(format)), sbom),
+        (format!("{stem}.openvex.json"), vex),
+        (format!("{stem}.artifacts.json"), list_artifacts(&composition)),
+    ];
+
+    let archive = blocking(move || archive(&files)).await?;
+    let archive = archive.map_err(|error| AppError::internal(format!("export: {error}")))?;
+    let disposition = format!("attachment; filename=\"{stem}.zip\"");
+    Ok(Response::bytes("application/zip", archive).with_header(CONTENT_DISPOSITION, disposition))
+}
+
+fn parse_format(text: &str) -> Result<Format, AppError> {
+    text.parse().map_err(|error| AppError::invalid(format!("format: {error}")))
+}
+
+/// A reader of the export cannot tell that an artifact was omitted.
+fn check_complete(composition: &Composition) -> Result<(), AppError> {
+    let problem = match composition.members.iter().find(|member| member.asset().is_none()) {
+        Some(member) => format!(
+            "{} is missing or not analyzed; wait for its analysis, or remove it from the version",
+            member.display_name()
+        ),
+        None if composition.members.is_empty() => "it has no artifacts; add one".to_owned(),
+        None => return Ok(()),
+    };
+    let message = format!("cannot export version {}: {problem}", composition.version.name);
+    Err(AppError::refused(409, "version_incomplete", message))
+}
+
+fn release(composition: &Composition) -> Release {
+    Release::new(&composition.application.name, &composition.version.name)
+}
+
+async fn write_sbom(
+    cx: &Context,
+    composition: &Composition,
+    format: Format,
+) -> Result<Vec<u8>, AppError> {
+    let merged = results::merge_sboms(cx, composition).await?;
+    let release = release(composition);
+    let created = composition.version.created_at;
+    blocking(move || release.write(merged.sbom, format, created)).await
+}
+
+async fn write_vex(
+    cx: &Context,
+    caller: &Identity,
+    composition: &Composition,
+    is_internal: Option<bool>,
+) -> Result<Vec<u8>, AppError> {
+    let audience = if is_internal == Some(true) { Audience::Internal } else { Audience::Public };
+    let evaluator = cx.system().evaluator();
+
+    let mut exports = Vec::new();
+    for member in &composition.members {
+        let Some(asset) = member.asset() else { continue };
+        let products = products(member);
+        exports.push(async move {
+            let mut assessed = evaluator.vex_of(&*asset, audience).await?;
+            assessed.export.products = products;
+            Ok::<_, AppError>(assessed)
+        });
+    }
+    let exports = futures::stream::iter(exports).buffered(VERSION_MEMBER_CONCURRENCY);
+    let exports: Vec<_> = exports.try_collect().await?;
+
+    let author = caller.account.0.clone();
+    let release = release(composition);
+    blocking(move || openvex_of_release(&author, release.purl(), exports)).await
+}
+
+/// Returns the package URLs of a member under the names that it is released with.
+fn products(member: &Member) -> Vec<String> {
+    let image = match &member.target {
+        ArtifactTarget::Image(image) => image,
+        ArtifactTarget::Source(source) => {
+            let name = &source.name;
+            return vec![purl::repository(&name.host, &name.repository, &name.revision)];
+        }
+        ArtifactTarget::Missing => return Vec::new(),
+    };
+
+    let names = member.earlier_name.iter().chain(&member.tags);
+    let references = names.filter_map(|name| name.parse::<Reference>().ok());
+    let product = |it: Reference| {
+        image_products(&it.registry, &it.repository, None, Some(&image.digest)).into_iter().next()
+    };
+    let mut products: Vec<String> = references.filter_map(product).collect();
+    products.sort();
+    products.dedup();
+
+    if products.is_empty() {
+        products.push(format!("pkg:oci/image@{}", image.digest));
+    }
+    products
+}
+
+fn list_artifacts(composition: &Composition) -> Vec<u8> {
+    let artifact = |it: &Member| json!({"name": it.display_name(), "purls": products(it)});
+    let document = json!({
+        "application": composition.application.name,
+        "version": composition.version.name,
+        "purl": release(composition).purl(),
+        "artifacts": composition.members.iter().map(artifact).collect::<Vec<_>>(),
+    });
+    format!("{document:#}\n").into_bytes()
+}
+
+/// Returns a file name that is safe in a header and in an archive.
+fn file_stem(composition: &Composition) -> String {
+    let name = format!("{}-{}", composition.application.name, composition.version.name);
+    let safe = |c: char| if c.is_ascii_alphanumeric() || c == '.' { c } else { '-' };
+    let name: String = name.chars().map(safe).collect();
+    match name.trim_start_matches(['.', '-']) {
+        "" => "release".to_owned(),
+        name => name.to_owned(),
+    }
+}
+
+const fn extension(format: Format) -> &'static str {
+    match format {
+        Format::Native => "kedge.json",
+        Format::CycloneDxJson(_) => "cdx.json",
+        Format::CycloneDxXml(_) => "cdx.xml",
+        Format::SpdxJson | Format::Spdx3 => "spdx.json",
+        Format::SpdxTagValue => "spdx",
+        Format::Syft => "syft.json",
+    }
+}
+
+fn archive(files: &[(String, Vec<u8>)]) -> zip::result::ZipResult<Vec<u8>> {
+    let mut out = ZipWriter::new(Cursor::new(Vec::new()));
+    for (name, bytes) in files {
+        out.start_file(name, SimpleFileOptions::default())?;
+        out.write_all(bytes)?;
+    }
+    Ok(out.finish()?.into_inner())
+}
