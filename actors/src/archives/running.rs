@@ -115,7 +115,7 @@ struct InventoryDocument {
 }
 
 /// A container's image, as reported by an agent.
-#[derive(Default, PartialEq, Eq, Hash, Deserialize)]
+#[derive(Clone, Default, PartialEq, Eq, Hash, Deserialize)]
 #[serde(default)]
 pub(crate) struct Container {
     pub(crate) image_tag: String,

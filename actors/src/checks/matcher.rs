@@ -28,6 +28,7 @@ use kedge_feeds::published::Registry;
 use kedge_matcher::{AdvisoryCache, RULES_VERSION};
 use kedge_model::asset::StoredAsset;
 use kedge_model::feed::Generation;
+use kedge_model::vex::VexDocument;
 use kedge_policy::facts::PublishedVersions;
 use kedge_state::feed;
 use parking_lot::Mutex;
@@ -104,6 +105,11 @@ pub(crate) fn ensure_readable<'a>(
 }
 
 impl Matcher {
+    /// Returns only the statements of a document, which need not be in effect.
+    pub(crate) async fn statements_in(&self, document: &VexDocument) -> Result<Statements, Fault> {
+        self.documents.only(&self.shared, document).await
+    }
+
     #[must_use]
     pub fn new(shared: Arc<Shared>) -> Self {
         Self {

@@ -24,6 +24,7 @@ use kedge_matcher::MatchOptions;
 use kedge_model::asset::StoredAsset;
 use kedge_model::cluster::LARGE_VEX_LEVEL;
 use kedge_model::tokens::AccountName;
+use kedge_model::vex::VexDocument;
 use kedge_sbom::Predicate;
 use kedge_sbom::correct::Correction;
 use kedge_source::ChildBudget;
@@ -120,7 +121,7 @@ impl Statements {
 
     /// Returns a copy for one asset. Statements may identify an image by its index digest, or by
     /// one of `names`.
-    fn with_products(&self, asset: &dyn StoredAsset, names: &[Name]) -> Arc<Self> {
+    pub(crate) fn with_products(&self, asset: &dyn StoredAsset, names: &[Name]) -> Arc<Self> {
         let own = asset.digest();
         let index = index_of(asset);
         let mut products: Vec<String> = index.iter().map(ToString::to_string).collect();
@@ -276,6 +277,19 @@ impl VexCache {
         let all = Arc::new(Statements { mark, options, documents, ..Statements::default() });
         self.insert(account, &all);
         Ok(all)
+    }
+
+    /// Returns only the statements of a document, which need not be in effect.
+    pub(crate) async fn only(
+        &self,
+        shared: &Arc<Shared>,
+        row: &VexDocument,
+    ) -> Result<Statements, Fault> {
+        let index = Arc::new(self.index(shared, &row.name, row.document).await?);
+        let vex = vec![Arc::clone(&index) as Arc<dyn StatementSource>];
+        let options = MatchOptions { vex, ..MatchOptions::default() };
+        let documents = BTreeMap::from([(row.document, index)]);
+        Ok(Statements { mark: row.document.hex(), options, documents, ..Statements::default() })
     }
 
     fn known(&self, account: &AccountName) -> Option<Arc<Statements>> {

@@ -36,6 +36,7 @@ use kedge_model::tokens::AccountName;
 use kedge_model::verdict::{self, Inputs, VerdictStatus};
 use kedge_state::verdict::status;
 use kedge_state::{account, job};
+use kedge_storage::keyspaces::Keyspace;
 use kedge_storage::kv::View;
 use scan::OutdatedAsset;
 use std::collections::{BTreeSet, HashMap, HashSet};
@@ -65,6 +66,8 @@ struct Progress {
     level: u32,
     /// The failing tags whose alerts were checked.
     failing: HashSet<VerdictKey>,
+    /// The revision of the superseded builds before that check.
+    supersessions: Option<u64>,
 }
 
 struct Idle {
@@ -163,6 +166,7 @@ async fn take_turn(
         progress.attempts.clear();
     }
 
+    let supersessions = services.shared.handle.revision(Keyspace::Supersessions);
     let scan = scan::scan(services, &current, &progress.attempts).await?;
     // A scan of a partial table mostly waits for matching, and a long pause would delay the verdicts.
     if !scan.is_partial {
@@ -172,8 +176,14 @@ async fn take_turn(
 
     if scan.outdated.is_empty() {
         if share.is_leader {
-            settle_alerts(services, &current, &scan.failing, &progress.failing).await?;
+            // A build that was superseded only between two scans fails in both, but lost its alert.
+            let changed: Vec<_> = match supersessions == progress.supersessions {
+                true => scan.failing.symmetric_difference(&progress.failing).collect(),
+                false => scan.failing.union(&progress.failing).collect(),
+            };
+            settle_alerts(services, &current, changed).await?;
             progress.failing = scan.failing;
+            progress.supersessions = supersessions;
         } else {
             progress.failing.clear();
         }
@@ -348,11 +358,9 @@ async fn evaluate(
 async fn settle_alerts(
     Services { shared, .. }: &Services,
     current: &AccountInputs,
-    failing: &HashSet<VerdictKey>,
-    checked: &HashSet<VerdictKey>,
+    changed: Vec<&VerdictKey>,
 ) -> Result<(), Fault> {
-    let changed = failing.symmetric_difference(checked);
-    let tags: BTreeSet<String> = changed.map(|(_, tag)| tag.clone()).collect();
+    let tags: BTreeSet<String> = changed.into_iter().map(|(_, tag)| tag.clone()).collect();
     if tags.is_empty() || current.level < alert::LEVEL {
         return Ok(());
     }

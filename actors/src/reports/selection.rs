@@ -8,7 +8,7 @@ use crate::runtime::fault::Fault;
 use kedge_artifact::digest::Digest;
 use kedge_model::evaluation::Action;
 use kedge_policy::Outcome;
-use kedge_state::policy;
+use kedge_state::{build, policy};
 use std::collections::HashSet;
 use std::sync::Arc;
 
@@ -33,6 +33,12 @@ impl Reports {
             filter.history = true;
         }
         let mut images = self.estate.subjects(&order.account, &filter).await?;
+        if !filter.history {
+            let marks =
+                self.shared.handle.read(|view| build::supersessions(view, &order.account))?;
+            let superseded: HashSet<Digest> = marks.into_iter().map(|mark| mark.image).collect();
+            images.retain(|image| !superseded.contains(&image.digest));
+        }
         if !order.choice.teams.is_empty() {
             let teams = order.choice.teams.clone();
             let filter = AssetFilter { teams, include_older: true, ..request.assets.clone() };

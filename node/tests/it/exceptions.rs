@@ -103,25 +103,31 @@ async fn a_finding_is_accepted_in_the_console() {
     let admin = &world.node.admin;
     let list = admin.get(&format!("/console/images/{}/vulnerabilities", world.digest)).await.text;
     let links = list.split("href=\"").skip(1);
-    let link = links.into_iter().find(|it| it.starts_with("/console/exceptions/new")).unwrap();
+    let link = links.into_iter().find(|it| it.contains("CVE-2030-0001%26")).unwrap();
     let link = link.split('"').next().unwrap().replace("&amp;", "&");
-    let page = admin.get(&link).await;
-    assert!(page.text.contains("Covers 1 image"), "{}", page.text);
-    let without_reason = [("action", "accept"), ("scope", "image"), ("owner", "ann")];
-    let refused = admin.submit(&link, &without_reason).await;
-    assert_eq!(refused.status, StatusCode::BAD_REQUEST);
-    assert!(refused.text.contains("reason must be"), "{}", refused.text);
-    let fields = [
-        ("action", "accept"),
-        ("scope", "image"),
+    let page = admin.get(&link).await.text;
+    assert!(page.contains("Also close 1 finding that is known exploited"), "{page}");
+
+    let filter = format!("asset={}&vulnerability=CVE-2030-0001", world.digest);
+    let mut fields = vec![
+        ("action", "confirm"),
+        ("filter", &filter),
+        ("from", &world.digest),
+        ("all", "on"),
+        ("scope", "asset"),
+        ("shown_scope", "asset"),
+        ("expiry", "never"),
         ("reason", "behind a proxy"),
-        ("owner", "ann"),
-        ("expires", "2999-01-31"),
+        ("has_exploited", "on"),
     ];
-    let saved = admin.submit(&link, &fields).await;
+    let refused = admin.submit("/console/findings/triage", &fields).await;
+    assert_eq!(refused.status, StatusCode::BAD_REQUEST);
+
+    fields.push(("exploited", "on"));
+    let saved = admin.submit("/console/findings/triage", &fields).await;
     let to = saved.headers["location"].to_str().unwrap();
-    assert!(to.ends_with("/vulnerabilities?done=accepted"), "{to}");
-    assert!(admin.get(to).await.text.contains("accepted by ann until 2999-01-31: behind a proxy"));
+    assert!(to.ends_with("/vulnerabilities?done=decided-1"), "{to}");
+    assert!(admin.get("/console/waivers").await.text.contains("accepted: behind a proxy"));
 }
 
 #[tokio::test]

@@ -90,6 +90,8 @@ fn objects() -> String {
         ("Exceptions", count(model::EXCEPTIONS_MAX)),
         ("VEX documents", count(model::VEX_DOCUMENTS_MAX)),
         ("Corrections", count(model::CORRECTIONS_MAX)),
+        ("Changes that await approval, apart from decisions", count(model::APPROVAL_REQUESTS_MAX)),
+        ("Repository patterns for minor lines", count(model::MINOR_LINE_PATTERNS_MAX)),
         ("Source revisions", count(model::SOURCES_MAX)),
         ("Applications", count(model::APPLICATIONS_MAX)),
         ("Versions of each application", count(model::APPLICATION_VERSIONS_MAX)),

@@ -7,8 +7,8 @@ use kedge_model::application::Artifact;
 use kedge_model::image::Image;
 use kedge_model::tokens::AccountName;
 use kedge_state::application::{self, ArtifactTarget};
-use kedge_state::build;
 use kedge_state::row::StateError;
+use kedge_state::{build, image};
 use kedge_storage::kv::View;
 use std::collections::{HashMap, HashSet};
 
@@ -27,8 +27,17 @@ impl Protections {
         containers: &HashSet<Container>,
         images: &[Image],
     ) -> Result<Self, StateError> {
+        // The tag of a container says nothing if its digest is that of another known image.
+        let own: HashSet<Digest> = images.iter().map(|image| image.digest).collect();
+        let mut candidates = HashSet::new();
+        for container in containers {
+            let other = container.image_digest.parse().ok().filter(|it| !own.contains(it));
+            let known = other.map(|it| image::brief(view, account, &it)).transpose()?.flatten();
+            candidates.extend(known.is_none().then(|| container.clone()));
+        }
+
         Ok(Self {
-            running: RunningImages::among(containers, images),
+            running: RunningImages::among(&candidates, images),
             pinned: build::pins(view, account)?.into_iter().map(|pin| pin.image).collect(),
             released: released_images(view, account)?,
         })

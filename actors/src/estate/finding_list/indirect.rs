@@ -1,5 +1,5 @@
-//! Counts the findings that allowlists and corrections hide. The table has no state for them: an
-//! allowlist only waives a finding in verdicts, and a correction prevents the match.
+//! Counts the findings that allowlists, corrections and unapproved VEX documents hide. The table has no
+//! state for them: an allowlist only waives a finding in verdicts, and a correction prevents the match.
 
 use super::asset::Asset;
 use super::candidates::Selector;
@@ -8,14 +8,18 @@ use super::loader::Loader;
 use super::query::FindingQuery;
 use super::waivers::Hidden;
 use crate::checks::corrections;
+use crate::checks::vex::Statements;
 use crate::estate::{Estate, off_thread};
 use crate::runtime::fault::Fault;
+use kedge_artifact::digest::Digest;
 use kedge_artifact::finding::{Finding, Matches};
+use kedge_artifact::sbom::Sbom;
 use kedge_assess::Name;
 use kedge_estate::Numbers;
 use kedge_feeds::dataset::Dataset;
 use kedge_model::correction::Correction;
 use kedge_model::tokens::AccountName;
+use kedge_model::vex::VexDocument;
 use kedge_policy::waivers::{AllowlistEntry, PackageFinding, Selected};
 use kedge_policy::{ImageName, Policy};
 use std::collections::{HashMap, HashSet};
@@ -95,6 +99,46 @@ impl Estate {
         }
         Ok(Some(hidden))
     }
+
+    /// Counts the findings that a VEX document would hide in the selected assets. This matches each
+    /// asset with an open finding that it names twice, and returns `None` at the deadline.
+    pub async fn findings_in_document(
+        &self,
+        account: &AccountName,
+        query: FindingQuery,
+        document: &VexDocument,
+        deadline: Instant,
+    ) -> Result<Option<Hidden>, Fault> {
+        let statements = Arc::new(self.matcher.statements_in(document).await?);
+        let until = self.indexer.prepare_query(Some(account)).await?;
+        let (cache, data) = self.updated(account, &query.assets, until).await?;
+        let Some(data) = data else { return Ok(None) };
+
+        let own = Arc::clone(&statements);
+        let select = move || {
+            let selector = Selector::new(&cache, &query, HashSet::new());
+            let mut named = selector.candidates();
+            named.retain(|it| {
+                it.is_selected && it.entry.record.ids().any(|id| own.has_statement_about(id))
+            });
+            let numbers = named.iter().fold(Numbers::new(), |all, it| all | it.assets());
+            Ok(numbers.iter().map(|it| Arc::clone(cache.table.asset(it))).collect::<Vec<_>>())
+        };
+
+        let loader = self.loader(account);
+        let mut hidden = Hidden::default();
+        for asset in off_thread(select).await? {
+            if Instant::now() >= deadline {
+                return Ok(None);
+            }
+
+            let Some(sbom) = loader.plain_sbom(&asset).await? else { continue };
+            let names: Vec<Name> = asset.tags().iter().map(|tag| Name::of_full_tag(tag)).collect();
+            let statements = statements.with_products(&*loader.stored(&asset)?, &names);
+            add_missing(&mut hidden, &loader, sbom, &data, statements).await?;
+        }
+        Ok(Some(hidden))
+    }
 }
 
 fn select(policy: &Policy, asset: &Asset) -> Selected {
@@ -128,8 +172,18 @@ async fn add_corrected(
         return Ok(());
     }
 
+    add_missing(hidden, loader, (content, sbom), data, corrections::only(correction)).await
+}
+
+/// Adds the findings that an SBOM loses through the statements.
+async fn add_missing(
+    hidden: &mut Hidden,
+    loader: &Loader,
+    (content, sbom): (Digest, Arc<Sbom>),
+    data: &Arc<Dataset>,
+    statements: Arc<Statements>,
+) -> Result<(), Fault> {
     let before = loader.plain_matches(content, &sbom, data).await?;
-    let statements = corrections::only(correction);
     let after =
         loader.matcher.matches_in(Some(Arc::clone(data)), content, sbom, statements).await?;
 

@@ -246,17 +246,15 @@ async fn during_a_slow_update_the_list_has_the_previous_findings_and_a_warning()
     estate.store_table().await;
     estate.fixture.node.stop().await;
 
-    // The update needs the linked code of Go programs, and so waits for their cached SBOMs. A
-    // statement names the first image, so every list needs its SBOM.
-    let needed = estate.cache_files_with(&estate.images[0]);
-    let mut sboms = estate.cache_files_with("site-packages");
-    sboms.retain(|path| !needed.contains(path));
-    let stalled = StalledFiles::new(sboms);
+    // The update needs the linked code of Go programs, and so waits for their cached SBOMs. Waivers
+    // name the first images, so the list itself needs those.
+    let of_version = |version| estate.cache_files_with(&format!("-{version}.dist-info"));
+    let stalled = StalledFiles::new(VERSIONS[2..].iter().flat_map(of_version).collect());
     estate.fixture.node.restart().await;
     let before = estate.list("vulnerability=GO-2031-0001").await;
     assert_eq!(before["finding_count"], 4);
 
-    estate.change_go_advisory("1.0", "linux");
+    estate.change_go_advisory("3.0", "darwin");
     let admin = &estate.fixture.node.admin;
     let observe = async {
         let is_updating = |page: &Value| page["coverage"]["updating"] == true;

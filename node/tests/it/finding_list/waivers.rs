@@ -156,7 +156,7 @@ async fn no_single_user_can_hide_a_finding_when_approval_is_required() {
 
     for (open, kind) in [(2, "vex"), (1, "correction"), (0, "sbom")] {
         let waiver = waivers(admin, &format!("kind={kind}&status=pending")).await.remove(0);
-        assert_eq!(waiver["finding_count"], 1, "{waiver}");
+        assert_eq!(waiver["finding_count"], json!((kind != "sbom").then_some(1)), "{waiver}");
         assert!(approve(&bob, &waiver).await.is_client_error(), "{kind}");
         fixture.expect_open(open + 1).await;
 

@@ -152,6 +152,11 @@ impl Scenario {
         for (name, image) in &self.world.tags {
             let full = self.world.full(*name);
             let row = rows(&report, "rows").iter().find(|row| row["image"] == full);
+            if self.world.is_superseded(*image) {
+                assert_eq!(row, None, "{:#?}", self.log);
+                continue;
+            }
+
             let verdict = row.and_then(|row| row["verdict"].as_str()).unwrap_or_default();
             self.expect(
                 &format!("report, {full}"),

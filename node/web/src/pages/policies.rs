@@ -18,7 +18,7 @@ pub(crate) use versions::{act as go_back, show as versions};
 use crate::client::encode;
 use crate::form::Form;
 use crate::limits::POLICY_ID_CHARS_MAX;
-use crate::page::{Content, PageError, Visit};
+use crate::page::{Content, PageError, Visit, if_allowed};
 use futures::join;
 use kedge_api::anchore::policies::{AddPolicy, ListPolicies, PolicyDetailQuery};
 use kedge_api::kedge::policies::ListPolicyPacks;
@@ -36,7 +36,7 @@ pub(crate) async fn list(visit: Visit) -> Content {
     policies.sort_by_cached_key(|policy| (!policy.active, policy.name.to_lowercase()));
     Ok(context! {
         policies => Serde(policies),
-        packs => Serde(packs?.packs),
+        packs => Serde(if_allowed(packs)?.map(|list| list.packs).unwrap_or_default()),
         details => Serde(visit.validation_errors()),
     })
 }

@@ -2,17 +2,18 @@
 
 use crate::decisions::{accept, admin, ann};
 use crate::kinds::full_18;
-use crate::world::{World, add_image, node};
+use crate::world::{World, add_image, node, result};
 use kedge_artifact::digest::Digest;
 use kedge_model::command::{Command, PutVex};
 use kedge_model::decision::Scope;
-use kedge_model::image::Image;
+use kedge_model::image::{AnalysisResult, Image};
+use kedge_model::import::{self, ImageImport};
 use kedge_model::ledger::{self, Baseline, Movement};
 use kedge_model::rejection::RejectionCode;
 use kedge_model::tokens::AccountName;
 use kedge_model::waiver::{self, Cause, FactChange, WaiverId};
 use kedge_model::{approval, build, ticket};
-use kedge_state::{application, image, notification, vex};
+use kedge_state::{application, notification, vex};
 
 fn acme() -> AccountName {
     "acme".into()
@@ -70,9 +71,11 @@ pub(crate) fn fill(world: &mut World) {
     world.ok(ann(), put_vex("held vex"));
     world.ok(ann(), crate::keys::create("ann", "recorded", world.now.plus_ms(86_400_000)));
 
-    let mut images = image::list(&world.kv, &acme()).unwrap().into_iter();
-    let analyzed = images.rfind(|it| it.result.as_ref().is_some_and(|it| !it.is_imported()));
-    let digest = analyzed.unwrap().digest;
+    let analyzed = add_image("acme", "analyzed");
+    let digest = analyzed.digest;
+    let result = AnalysisResult { catalogers: "1.0+0123456789ab".into(), ..result() };
+    let analyzed = ImageImport { add: analyzed, result, import: None, vex: None };
+    world.ok(admin(), import::Change::Image(Box::new(analyzed)).into());
     world.ok(ann(), Command::DeleteImage { account: acme(), digest, force: true });
 
     let old = add(world, "old build");
@@ -102,8 +105,7 @@ fn fill_findings(world: &mut World) {
         waiver::Change::RequestReview { account: acme(), waiver, changes, teams }.into(),
     );
 
-    let exists = |id: &u64| notification::delivery(&world.kv, &acme(), *id).unwrap().is_some();
-    let message = (0..10_000).find(exists).unwrap();
+    let message = notification::deliveries(&world.kv, &acme(), None, 1).unwrap()[0].number;
     let issue =
         ticket::Issue { api_url: "https://h.io/api/7".into(), page_url: "https://h.io/7".into() };
     world.ok(node(), ticket::Change::Link { account: acme(), decision, message, issue }.into());

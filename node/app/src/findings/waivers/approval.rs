@@ -1,6 +1,6 @@
 //! The requests that await approval, and who may approve them.
 
-use super::rows::{self, Row};
+use super::rows::{self, Row, Source};
 use super::{not_found, parse_id};
 use crate::Context;
 use crate::access::keys::reach::is_integration_key;
@@ -35,7 +35,10 @@ pub(super) fn add_requests(
 ) -> Result<(), StateError> {
     for Request { change, revision, by, at } in state::list(view, account)? {
         let mut row = match &change {
-            HeldChange::Vex(document) => rows::of_vex(document),
+            HeldChange::Vex(document) => Row {
+                source: Source::HeldVex(Box::new(document.clone())),
+                ..rows::of_vex(document)
+            },
             HeldChange::Correction(correction) => rows::of_correction(correction),
             HeldChange::Signer(signer, _) => rows::of_signer(signer),
             HeldChange::Sbom(digest, result) => {

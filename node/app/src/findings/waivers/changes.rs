@@ -74,7 +74,7 @@ async fn renew(
                 AnnotationStatement { notes: new_reason.unwrap_or(it.said.notes), ..it.said };
             annotation::Change::Update { account, digest: it.digest, id, said, expires_at }.into()
         }
-        Source::Allowlist(_) | Source::Correction(_) | Source::Other => {
+        Source::Allowlist(_) | Source::Correction(_) | Source::HeldVex(_) | Source::Other => {
             let text =
                 format!("{} has no expiry, so it cannot be renewed; revoke it to end it", row.id);
             return Err(AppError::invalid(text));

@@ -49,6 +49,9 @@ pub(super) async fn add(
             (Source::Decision(decision), WaiverStatus::Pending) => {
                 Some(estate.covered_findings(account, query.clone(), decision).await?)
             }
+            (Source::HeldVex(it), _) => {
+                estate.findings_in_document(account, query.clone(), it, deadline).await?
+            }
             (_, WaiverStatus::Pending) => None,
             (Source::Allowlist(entry), _) => {
                 Some(allowlisted.get(entry).copied().unwrap_or_default())

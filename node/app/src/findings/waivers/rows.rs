@@ -44,6 +44,8 @@ pub(super) enum Source {
     Annotation(Box<Annotation>),
     Correction(Box<Correction>),
     Allowlist(AllowlistEntry),
+    /// A document that awaits approval.
+    HeldVex(Box<VexDocument>),
     Other,
 }
 

@@ -7,7 +7,7 @@ use super::sentence::{self, items, text};
 use super::{json as document, preview, problems};
 use crate::form::Form;
 use crate::limits::ALLOWLIST_ROWS_MAX;
-use crate::page::{Content, PageError, Visit};
+use crate::page::{Content, PageError, Visit, if_allowed};
 use futures::join;
 use kedge_api::anchore::policies::{
     DeletePolicy, GetPolicy, PolicyDetailQuery, UpdatePolicy, UpdatePolicyQuery,
@@ -73,7 +73,8 @@ pub(crate) async fn show(visit: Visit) -> Content {
         language(&visit),
         visit.client.call(ListPolicyVersions { policy_id: id.to_owned() }),
     );
-    let (record, language, versions) = (record?, language?, versions?.versions);
+    let (record, language, versions) =
+        (record?, language?, if_allowed(versions)?.unwrap_or_default().versions);
     let form = visit.form().filter(|form| form.is_checked("document"));
     let draft = form.map(|form| draft::of(form, &language));
     let is_json =
