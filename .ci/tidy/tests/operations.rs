@@ -5,8 +5,9 @@ use kedge_tidy::source::{Source, sources, strings};
 use std::collections::BTreeSet;
 
 /// Discarded fields that need no "Has no effect" comment.
-const EXEMPT: [(&str, &str); 4] = [
+const EXEMPT: [(&str, &str); 5] = [
     // The handlers read these before they call the function that destructures the type.
+    ("ListFindingsQuery", "waiver"),
     ("TargetRequest", "id"),
     ("TargetRequest", "kind"),
     ("SourceImportMetadata", "contents"),

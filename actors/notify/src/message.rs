@@ -387,7 +387,8 @@ pub(crate) mod tests {
             topic.event = kedge_model::alert::OPENED_EVENT.into();
             (topic.count, topic.message) = (2, "tag failed".into());
         });
-        assert_eq!(title, "tag failed (2 times)");
+        let expected = "is blocked by the active policy, and 1 more image fails the policy";
+        assert_eq!(title, format!("registry.example/shop/web:1 {expected}"));
         assert_eq!(message().severity, "critical");
         assert_eq!(Message::of(&delivery(), "").url, "");
     }

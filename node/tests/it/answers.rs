@@ -49,7 +49,7 @@ async fn accepted_findings_are_listed_as_accepted() {
     let digest = add_debian(&node, &registry).await;
     let form =
         page(&node, &format!("/exceptions/new?vulnerability=CVE-2030-0001&image={digest}")).await;
-    assert!(form.contains(&format!("add CVE-2030-0001 --image {digest} --expires 2")), "{form}");
+    assert!(form.contains(&format!("--asset {digest} --vulnerability CVE-2030-0001")), "{form}");
     let request = json!({"subject": {"vulnerability": "CVE-2030-0001"}, "reason": "unused"});
     node.admin.post("/kedge/v1/exceptions", &request).await;
 

@@ -252,8 +252,8 @@ async fn an_annotation_does_not_carry_over_to_an_image_in_another_repository() {
 async fn a_team_cannot_decide_for_an_image_in_the_repository_of_another_team() {
     let it = Fixture::start().await;
     let admin = &it.node.admin;
-    it.add("prod/app", &debian()).await;
     it.add("staging/app", &debian()).await;
+    it.add("prod/app", &debian()).await;
     let rules = json!({"rules": [{"team": "test", "repository": "staging/*"},
         {"team": "shop", "repository": "prod/*"}]});
     admin.put("/kedge/v1/team-rules", &rules).await;

@@ -103,8 +103,9 @@ async fn a_finding_is_accepted_in_the_console() {
     let admin = &world.node.admin;
     let list = admin.get(&format!("/console/images/{}/vulnerabilities", world.digest)).await.text;
     let links = list.split("href=\"").skip(1);
-    let link = links.into_iter().find(|it| it.contains("CVE-2030-0001%26")).unwrap();
-    let link = link.split('"').next().unwrap().replace("&amp;", "&");
+    let mut links = links.map(|rest| rest.split('"').next().unwrap());
+    let link = links.find(|it| it.contains("vulnerability%3DCVE-2030-0001")).unwrap();
+    let link = link.replace("&amp;", "&").replace("&#x2f;", "/");
     let page = admin.get(&link).await.text;
     assert!(page.contains("Also close 1 finding that is known exploited"), "{page}");
 
@@ -176,4 +177,6 @@ async fn images_are_compared() {
     assert_eq!(back["packages"][0]["from"], json!([]));
     let page = world.node.admin.get(&format!("/console/images/{newer}/changes")).await.text;
     assert!(page.contains("CVE-2030-0001") && page.contains("libssl3"), "{page}");
+    let older = world.node.admin.get(&format!("/console/images/{}/changes", world.digest)).await;
+    assert!(older.text.contains("There is no earlier build"), "{}", older.text);
 }

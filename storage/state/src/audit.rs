@@ -246,13 +246,7 @@ fn subject_of(change: &Entity) -> String {
             role::Change::Grant { user, account, role, .. }
             | role::Change::Revoke { user, account, role },
         ) => format!("{user}: {} in {account}", role.as_str()),
-        Entity::Key(
-            key::Change::Create { user, name, .. }
-            | key::Change::CreateAccountOnly { user, name, .. }
-            | key::Change::Update { user, name, .. }
-            | key::Change::Revoke { user, name }
-            | key::Change::Delete { user, name },
-        ) => format!("{user}: API key {name}"),
+        Entity::Key(change) => of_key(change),
         Entity::Exception(exception::Change::Put { subject, .. }) => {
             format!("{} {}", subject.vulnerability, subject.package)
         }
@@ -303,12 +297,22 @@ fn subject_of(change: &Entity) -> String {
         | Entity::Exception(exception::Change::Delete { .. } | exception::Change::End { .. })
         | Entity::Progress(_)
         | Entity::Subscription(_)
-        | Entity::Key(key::Change::Used(_))
         | Entity::Session(_)
         | Entity::Audit(_)
         | Entity::Backup(_)
         | Entity::FeedSync(_)
         | Entity::Day(_) => String::new(),
+    }
+}
+
+fn of_key(change: &key::Change) -> String {
+    match change {
+        key::Change::Create { user, name, .. }
+        | key::Change::CreateAccountOnly { user, name, .. }
+        | key::Change::Update { user, name, .. }
+        | key::Change::Revoke { user, name }
+        | key::Change::Delete { user, name } => format!("{user}: API key {name}"),
+        key::Change::Used(_) => String::new(),
     }
 }
 

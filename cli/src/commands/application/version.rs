@@ -15,9 +15,8 @@ use kedge_api::anchore::applications::{
 };
 use kedge_api::kedge::applications::{
     ComposeVersion, CompositionRequest, GetVersionComposition, GetVersionFindings,
-    VersionComposition,
+    PutVersionSupport, VersionComposition, VersionSupport,
 };
-use kedge_api::kedge::builds::{PutVersionSupport, VersionSupport};
 use kedge_client::Client;
 
 /// Manage the versions of an application
@@ -160,8 +159,8 @@ async fn support(
     supported: bool,
 ) -> Result<(), Failure> {
     let operation = PutVersionSupport {
-        application_id: application.clone(),
-        application_version_id: version.clone(),
+        application: application.clone(),
+        version: version.clone(),
         body: VersionSupport { supported },
     };
     client.call(operation).await?;

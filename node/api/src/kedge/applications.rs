@@ -52,6 +52,16 @@ operations! {
         path(application: String, version: String), query: VersionExportQuery => Raw,
         .produces("application/zip");
 
+    /// Get whether a version is supported
+    GetVersionSupport: GET "/kedge/v1/applications/{application}/versions/{version}/support",
+        InAccount(Permission::GetApplication),
+        path(application: String, version: String) => VersionSupport;
+
+    /// Set whether a version is supported
+    PutVersionSupport: PUT "/kedge/v1/applications/{application}/versions/{version}/support",
+        InAccount(Permission::UpdateApplication),
+        path(application: String, version: String), body: VersionSupport => VersionSupport;
+
     /// Add and remove a version's members atomically
     ComposeVersion: POST "/kedge/v1/applications/{application}/versions/{version}/artifacts",
         InAccount(Permission::UpdateApplication),
@@ -81,6 +91,13 @@ pub struct VersionSbomQuery {
     /// `syft-json`. The first four accept an optional
     /// `@VERSION` suffix.
     pub format: Option<String>,
+}
+
+/// The images of a supported version are never superseded. A new version is supported.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
+pub struct VersionSupport {
+    pub supported: bool,
 }
 
 /// Query for the VEX document of a version.

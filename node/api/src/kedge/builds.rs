@@ -37,16 +37,6 @@ operations! {
         InAccount(Permission::CreateVulnAnnotation),
         path(image_digest: String),
         .reads(Reads::Nothing).status(204);
-
-    /// Get whether an application version is supported
-    GetVersionSupport: GET "/kedge/v1/applications/{application_id}/versions/{application_version_id}/support",
-        InAccount(Permission::GetApplication),
-        path(application_id: String, application_version_id: String) => VersionSupport;
-
-    /// Set whether an application version is supported
-    PutVersionSupport: PUT "/kedge/v1/applications/{application_id}/versions/{application_version_id}/support",
-        InAccount(Permission::UpdateApplication),
-        path(application_id: String, application_version_id: String), body: VersionSupport => VersionSupport;
 }
 
 /// An account's settings for superseded builds.
@@ -59,7 +49,7 @@ pub struct BuildSettings {
     /// any text.
     #[serde(default)]
     pub minor_lines: Vec<String>,
-    /// False until the account has saved the settings. Ignored in requests.
+    /// False until the account has saved the settings. Has no effect in requests.
     #[serde(default)]
     pub configured: bool,
 }
@@ -148,11 +138,4 @@ pub struct ImagePin {
 pub struct PinRequest {
     #[serde(default)]
     pub reason: String,
-}
-
-/// The images of a supported version are never superseded. A new version is supported.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(ToSchema))]
-pub struct VersionSupport {
-    pub supported: bool,
 }

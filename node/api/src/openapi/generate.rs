@@ -29,6 +29,8 @@ const NULLABLE: &[(&str, &str)] = &[
     ("Summary", "known_exploited_images"),
     ("DaySummary", "known_exploited_images"),
     ("FindingCounts", "known_exploited"),
+    ("Waiver", "finding_count"),
+    ("Waiver", "exploited_count"),
     ("FindingPage", "next_offset"),
     ("FindingPage", "vulnerability_known"),
     ("RowVulnerability", "epss"),

@@ -12,18 +12,15 @@ use kedge_actors::estate::finding_list::FindingQuery;
 use kedge_actors::estate::{BuildStatus, PlannedBuild};
 use kedge_api::kedge::builds as api;
 use kedge_api::kedge::builds::{
-    BuildPreview, BuildSettings, GetBuildSettings, GetImageBuild, GetVersionSupport, ImageBuild,
-    ImagePin, Operations, PinImage, PreviewBuildSettings, PreviewedRepository, PutBuildSettings,
-    PutVersionSupport, UnpinImage, VersionSupport,
+    BuildPreview, BuildSettings, GetBuildSettings, GetImageBuild, ImageBuild, ImagePin, Operations,
+    PinImage, PinRequest, PreviewBuildSettings, PreviewedRepository, PutBuildSettings, UnpinImage,
 };
 use kedge_artifact::digest::Digest;
 use kedge_model::build::{Change, Settings};
 use kedge_model::image::Image;
-use kedge_model::message;
 use kedge_model::permission::Permission;
-use kedge_model::rejection::{Rejection, RejectionCode};
 use kedge_model::tokens::AccountName;
-use kedge_state::{alert, application, build};
+use kedge_state::{alert, build};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashSet};
 
@@ -35,8 +32,6 @@ pub(crate) fn handlers() -> Handlers<Operations> {
         .add(get_image_build)
         .add(pin_image)
         .add(unpin_image)
-        .add(get_version_support)
-        .add(put_version_support)
 }
 
 fn settings(cx: &Context, account: &AccountName) -> Result<BuildSettings, AppError> {
@@ -48,11 +43,11 @@ fn settings(cx: &Context, account: &AccountName) -> Result<BuildSettings, AppErr
 }
 
 fn from_api(settings: BuildSettings) -> Settings {
-    let mut minor_lines: Vec<String> =
-        settings.minor_lines.iter().map(|it| it.trim().to_owned()).collect();
+    let BuildSettings { supersede, minor_lines, configured: _ } = settings;
+    let mut minor_lines: Vec<String> = minor_lines.iter().map(|it| it.trim().to_owned()).collect();
     minor_lines.sort_unstable();
     minor_lines.dedup();
-    Settings { is_enabled: settings.supersede, minor_lines }
+    Settings { is_enabled: supersede, minor_lines }
 }
 
 /// Applies a change, and updates the marks so that the caller's next request shows its effect.
@@ -271,7 +266,8 @@ async fn pin_image(
     PinImage { image_digest, body }: PinImage,
 ) -> Result<ImageBuild, AppError> {
     let image = existing_image(cx, caller, &image_digest, Permission::CreateVulnAnnotation).await?;
-    let reason = body.reason.trim().to_owned();
+    let PinRequest { reason } = body;
+    let reason = reason.trim().to_owned();
 
     cx.change(
         caller.caller(),
@@ -288,34 +284,4 @@ async fn unpin_image(
 ) -> Result<(), AppError> {
     let image = existing_image(cx, caller, &image_digest, Permission::CreateVulnAnnotation).await?;
     change(cx, caller, Change::Unpin { account: caller.account.clone(), image: image.digest }).await
-}
-
-async fn get_version_support(
-    cx: &Context,
-    caller: &Identity,
-    GetVersionSupport { application_id, application_version_id }: GetVersionSupport,
-) -> Result<VersionSupport, AppError> {
-    let versions =
-        cx.handle().read(|view| application::versions(view, &caller.account, &application_id))?;
-    let Some(version) = versions.into_iter().find(|version| version.id == application_version_id)
-    else {
-        let text = message::application_part_not_found(&"application version");
-        return Err(Rejection::of(RejectionCode::ApplicationNotFound, text).into());
-    };
-    Ok(VersionSupport { supported: cx.handle().read(|view| build::is_supported(view, &version))? })
-}
-
-async fn put_version_support(
-    cx: &Context,
-    caller: &Identity,
-    PutVersionSupport { application_id, application_version_id, body }: PutVersionSupport,
-) -> Result<VersionSupport, AppError> {
-    let support = Change::SetSupport {
-        account: caller.account.clone(),
-        application: application_id,
-        version: application_version_id,
-        is_supported: body.supported,
-    };
-    change(cx, caller, support).await?;
-    Ok(body)
 }

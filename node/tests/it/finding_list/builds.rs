@@ -3,7 +3,7 @@
 use super::fixture::{Fixture, column, delete, get, post, put, text, with_python};
 use super::github::FakeGitHub;
 use super::{DJANGO, REQUESTS};
-use kedge_actors::runtime::periodic::Run;
+use kedge_state::ledger;
 use kedge_testkit::image::ImageBuilder;
 use kedge_testkit::node::Client;
 use serde_json::{Value, json};
@@ -60,21 +60,25 @@ impl Fixture {
         get(&self.node.admin, &format!("/kedge/v1/images/{digest}/build")).await
     }
 
-    /// Ends the ledger's current period.
-    async fn record_day(&self) {
-        let system = self.node.node().system();
-        let request = |client: Client| async move {
-            system.tasks().run_now("record_days");
-            client.get("/livez").await
+    /// Ends the ledger's current period. Leaves no run queued, which would record a part of the next day.
+    async fn record_day(&self, open_count: &Value) {
+        let node = self.node.node();
+        let tasks = node.system().tasks();
+        let status = || tasks.status().into_iter().find(|it| it.name == "record_days").unwrap();
+        let closing = || {
+            let periods =
+                node.handle().read(|view| ledger::periods(view, &"admin".into())).unwrap();
+            Some(periods.last()?.teams.iter().map(|(_, it)| it.closing()).sum::<u64>())
         };
 
-        let start = system.now();
-        let has_run = || {
-            let task = system.tasks().status().into_iter().find(|it| it.name == "record_days");
-            let elapsed = |run: &Run| u128::try_from(run.ended_at.0 - start.0).unwrap_or(0);
-            task.unwrap().last.is_some_and(|run| elapsed(&run) > run.duration.as_millis() + 1)
-        };
-        self.node.admin.until_answer(request, |_| has_run()).await;
+        loop {
+            let last = status().last;
+            tasks.run_now("record_days");
+            self.node.admin.until("/v2/status", |_| status().last != last).await;
+            if closing().is_none_or(|count| count == *open_count) {
+                return;
+            }
+        }
     }
 }
 
@@ -111,6 +115,14 @@ async fn a_fixed_build_closes_the_findings_and_alerts_of_older_builds() {
     let check = get(admin, &format!("/v2/images/{older}/check?tag={tag}")).await;
     assert_eq!(check["evaluations"][0]["final_action"], "stop");
     assert_eq!(alert_count(&get(admin, "/kedge/v1/alerts").await), 0);
+
+    post(admin, "/v2/applications", &json!({"name": "shop"})).await;
+    post(admin, "/v2/applications/shop/versions", &json!({"version_name": "1"})).await;
+    let version = "/kedge/v1/applications/shop/versions/1";
+    post(admin, &format!("{version}/artifacts"), &json!({"images": [older]})).await;
+    fixture.expect_current(&[&fixed, &older]).await;
+    put(admin, &format!("{version}/support"), &json!({"supported": false})).await;
+    fixture.expect_current(&[&fixed]).await;
 
     put(admin, &format!("/kedge/v1/images/{older}/pin"), &json!({})).await;
     fixture.report_running("prod", "shop", &[&old]).await;
@@ -189,9 +201,9 @@ async fn in_a_month_of_builds_each_weekly_report_balances() {
         current.extend(tool.iter().chain((running != newest).then_some(running)));
         fixture.expect_current(&current).await;
 
-        fixture.record_day().await;
+        let open = fixture.list("severity=critical,high").await["finding_count"].clone();
+        fixture.record_day(&open).await;
         if day > 0 && day % 7 == 0 {
-            let open = fixture.list("severity=critical,high").await["finding_count"].clone();
             let changes = get(admin, "/kedge/v1/weekly-report").await["changes"].clone();
             assert_eq!(changes["closing"], open, "day {day}: {changes}");
             reports.push(changes);

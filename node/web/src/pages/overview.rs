@@ -67,7 +67,7 @@ async fn trend(visit: &Visit, all: &FindingPage) -> Content {
     })
 }
 
-/// Returns a preview if the visitor can turn superseding on, and nobody has decided about it yet.
+/// Returns a preview if the visitor can turn superseding on, and the account has not chosen yet.
 async fn superseding_offer(visit: &Visit) -> Option<BuildPreview> {
     let settings = visit.client.call(GetBuildSettings {}).await.ok().filter(|it| !it.configured)?;
     Permissions::load(visit).await.ok().filter(|it| it.has_in_account("updatePolicy"))?;

@@ -9,7 +9,10 @@ use crate::{Context, blocking};
 use futures::stream::{StreamExt as _, TryStreamExt as _};
 use http::header::CONTENT_DISPOSITION;
 use kedge_actors::checks::export::{Audience, openvex_of_release};
-use kedge_api::kedge::applications::{ExportVersion, GetVersionSbom, GetVersionVex};
+use kedge_api::kedge::applications::{
+    ExportVersion, GetVersionSbom, GetVersionVex, VersionExportQuery, VersionSbomQuery,
+    VersionVexQuery,
+};
 use kedge_artifact::purl;
 use kedge_artifact::reference::Reference;
 use kedge_artifact::vex::image_products;
@@ -26,7 +29,8 @@ pub(super) async fn get_version_sbom(
     caller: &Identity,
     GetVersionSbom { application, version, query }: GetVersionSbom,
 ) -> Result<Response, AppError> {
-    let format = parse_format(query.format.as_deref().unwrap_or("kedge-json"))?;
+    let VersionSbomQuery { format } = query;
+    let format = parse_format(format.as_deref().unwrap_or("kedge-json"))?;
     let composition = load_composition(cx, caller, &application, &version)?;
 
     let bytes = write_sbom(cx, &composition, format).await?;
@@ -42,7 +46,8 @@ pub(super) async fn get_version_vex(
     cx.allow(caller, Permission::ListVulnAnnotations)?;
     let composition = load_composition(cx, caller, &application, &version)?;
 
-    let bytes = write_vex(cx, caller, &composition, query.internal).await?;
+    let VersionVexQuery { internal } = query;
+    let bytes = write_vex(cx, caller, &composition, internal).await?;
     Ok(Response::bytes("application/json", bytes).with_header(CONTENT_DISPOSITION, "attachment"))
 }
 
@@ -52,13 +57,14 @@ pub(super) async fn export_version(
     ExportVersion { application, version, query }: ExportVersion,
 ) -> Result<Response, AppError> {
     cx.allow(caller, Permission::ListVulnAnnotations)?;
-    let format = parse_format(query.format.as_deref().unwrap_or("cyclonedx-json"))?;
+    let VersionExportQuery { format, internal } = query;
+    let format = parse_format(format.as_deref().unwrap_or("cyclonedx-json"))?;
     let composition = load_composition(cx, caller, &application, &version)?;
     check_complete(&composition)?;
 
     let stem = file_stem(&composition);
     let sbom = write_sbom(cx, &composition, format).await?;
-    let vex = write_vex(cx, caller, &composition, query.internal).await?;
+    let vex = write_vex(cx, caller, &composition, internal).await?;
     let files = [
         (format!("{stem}.{}", extension(format)), sbom),
         (format!("{stem}.openvex.json"), vex),

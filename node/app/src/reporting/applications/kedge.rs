@@ -1,7 +1,9 @@
 //! kedge API handlers for the members of an application version and their combined results.
 
 use super::results::{self, MemberVerdict, MergedFinding, VersionFindings};
-use super::{ArtifactName, Composition, Member, export, load_composition, update_members};
+use super::{
+    ArtifactName, Composition, Member, export, find_version, load_composition, update_members,
+};
 use crate::Context;
 use crate::assets::images::anchore::analysis_status;
 use crate::error::AppError;
@@ -15,11 +17,12 @@ use kedge_actors::checks::joined::Vulnerability;
 use kedge_api::kedge::applications as api;
 use kedge_api::kedge::applications::{
     ComposeVersion, GetVersionComposition, GetVersionFindings, GetVersionPackages,
-    GetVersionVerdict, Operations,
+    GetVersionSupport, GetVersionVerdict, Operations, PutVersionSupport, VersionSupport,
 };
 use kedge_api::kedge::findings::convert::not_checked;
 use kedge_artifact::finding::display_id;
 use kedge_model::application::Artifact;
+use kedge_model::build::Change;
 use kedge_model::evaluation::Action;
 use kedge_model::permission::Permission;
 use kedge_policy::Outcome;
@@ -33,6 +36,8 @@ pub(crate) fn handlers() -> Handlers<Operations> {
         .add(export::get_version_sbom)
         .add(export::get_version_vex)
         .add(export::export_version)
+        .add(get_version_support)
+        .add(put_version_support)
         .add(compose_version)
         .add(get_version_composition)
 }
@@ -92,6 +97,34 @@ async fn compose_version(
     }
     let composition = update_members(cx, caller, &application, &version, &add, remove).await?;
     Ok(composition_to_api(&composition))
+}
+
+async fn get_version_support(
+    cx: &Context,
+    caller: &Identity,
+    GetVersionSupport { application, version }: GetVersionSupport,
+) -> Result<VersionSupport, AppError> {
+    let (_, version) = find_version(cx, caller, &application, &version)?;
+    let supported = cx.handle().read(|view| kedge_state::build::is_supported(view, &version))?;
+    Ok(VersionSupport { supported })
+}
+
+async fn put_version_support(
+    cx: &Context,
+    caller: &Identity,
+    PutVersionSupport { application, version, body }: PutVersionSupport,
+) -> Result<VersionSupport, AppError> {
+    let VersionSupport { supported } = body;
+    let (application, version) = find_version(cx, caller, &application, &version)?;
+
+    let change = Change::SetSupport {
+        account: caller.account.clone(),
+        application: application.id,
+        version: version.id,
+        is_supported: supported,
+    };
+    cx.change(caller.caller(), change).await?;
+    Ok(body)
 }
 
 fn index_to_api(index: usize) -> u32 {

@@ -27,6 +27,7 @@ const WORDS: [(&str, &str); 12] = [
 ];
 
 pub(super) const DECISION: &str = "/kedge/v1/decisions/{id}";
+pub(super) const WAIVER: &str = "/kedge/v1/waivers/{waiver}";
 
 /// A feed segment belongs to no account.
 const SEGMENT: &str = "sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef";
@@ -231,6 +232,7 @@ impl Maker<'_> {
             system.handle().propose(Caller::Node(NodeId(1)), command).await.unwrap();
         }
         self.keep(DECISION, &json!(count));
+        self.keep(WAIVER, &json!(format!("decision:{count}")));
     }
 
     async fn images(&mut self) {

@@ -1,6 +1,6 @@
 //! A user whose role is limited to the team `blue`, in an account where `red-team` owns the rest.
 
-use super::objects::{self, DECISION, Objects};
+use super::objects::{self, DECISION, Objects, WAIVER};
 use super::{Things, any_path, is_in_system, place};
 use crate::matching::with_feed;
 use crate::world::{ADMIN, ALICE, Answer, PASSWORD, User, World};
@@ -67,6 +67,11 @@ async fn call(world: &World, user: User, route: &Route, path: &str) -> Answer {
         }
         ("POST", "/kedge/v1/findings/notify") => json!({"selection": {"filter": "state=all"}}),
         ("POST", "/kedge/v1/decisions/{id}/review") => json!({"revision": 2, "approve": false}),
+        ("POST", "/kedge/v1/waivers/{waiver}/renew") => json!({}),
+        ("POST", "/kedge/v1/waivers/{waiver}/review") => json!({"revision": "2", "approve": false}),
+        ("POST", "/v2/images") => {
+            json!({"source": {"tag": {"pull_string": "127.0.0.1:1/red/app:1"}}})
+        }
         ("PUT", DECISION) => json!({"revision": 1, "reason": "still unused"}),
         _ => return call.send().await,
     };
@@ -90,6 +95,13 @@ async fn matrix_of_a_team_member() {
     blue.insert("/kedge/v1/sources/{source_id}", source);
     let made = decide(&world, TESS, "", "asset").await.expect(200).json();
     blue.insert(DECISION, made["id"].to_string());
+    let made = decide(&world, TESS, "state=all", "asset").await.expect(200).json();
+    blue.insert(WAIVER, format!("decision:{}", made["id"]));
+    blue.insert("/v2/policies/{policy_id}", "strict".to_owned());
+    world.get(&format!("/v2/images/{}/check?tag={BLUE_TAG}", blue[IMAGE]), ALICE).await.expect(200);
+    let alerts = world.get("/kedge/v1/alerts", TESS).await.expect(200).json();
+    blue.insert("/kedge/v1/alerts/{id}", alerts["alerts"][0]["id"].as_str().unwrap().to_owned());
+
     let secrets = ["red-team", "team/app", red[IMAGE].as_str(), red[SOURCE].as_str()];
     for route in all() {
         let path = |objects: &Objects| match is_in_system(route) {
@@ -108,8 +120,15 @@ async fn matrix_of_a_team_member() {
         if route.method == Method::Get {
             assert_eq!(status, call(&world, ALICE, route, &path(&blue)).await.status, "{what}");
         } else {
-            // The decision has no request to review.
-            let expected = if route.path.ends_with("/review") { 409 } else { 200 };
+            let expected = match route.path {
+                // The decision has no request to review, and the waiver was just revoked.
+                "/kedge/v1/decisions/{id}/review" => 409,
+                "/kedge/v1/waivers/{waiver}/review" => 404,
+                // The repository belongs to the other team.
+                "/v2/images" => 403,
+                WAIVER => 204,
+                _ => 200,
+            };
             assert_eq!(status, expected, "{what}");
         }
         if path(red) != path(&blue) {
@@ -189,9 +208,9 @@ async fn a_decision_cannot_reach_another_team() {
     assert!(refused.text.contains("endpoint of your teams"), "{}", refused.text);
     decide(&world, TESS, "team=red-team", "asset").await.expect(404);
     decide(&world, TESS, "text=team/app", "asset").await.expect(409);
-    // The other team takes over a second image in the repository.
-    objects::import(&world, ALICE, "9", "q.io/blue/app:2", &sbom()).await;
+    // An image of the other team is copied into the repository.
     let shared = objects::import(&world, ALICE, "9", "q.io/red/app:2", &sbom()).await;
+    objects::import(&world, ALICE, "9", "q.io/blue/app:2", &sbom()).await;
     let rules = json!({"rules": [{"team": "red-team", "repository": "red/*"},
         {"team": "blue", "repository": "blue/*"}]});
     world.send("PUT", "/kedge/v1/team-rules", ALICE, &rules).await.expect(200);

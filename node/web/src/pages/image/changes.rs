@@ -38,12 +38,21 @@ fn offers(
     all
 }
 
-/// Returns the image that an earlier version of one of its tags pointed to.
-fn earlier_digest(own: &AnchoreImage, others: &[AnchoreImage]) -> Option<String> {
-    let is_own = |tag: &String| own.image_detail.iter().any(|detail| detail.full_tag == *tag);
-    let shares_tag = |it: &&AnchoreImage| it.image_detail.iter().any(|it| is_own(&it.full_tag));
-    let earlier = others.iter().filter(|it| it.created_at < own.created_at).filter(shares_tag);
+/// Returns the last image that was added before `own` with a tag that `is_related` to one of its tags.
+fn added_before(
+    own: &AnchoreImage,
+    others: &[AnchoreImage],
+    is_related: fn(&str, &str) -> bool,
+) -> Option<String> {
+    let is_candidate = |tag: &str| own.image_detail.iter().any(|it| is_related(tag, &it.tag));
+    let has_tag = |it: &&AnchoreImage| it.image_detail.iter().any(|it| is_candidate(&it.tag));
+
+    let earlier = others.iter().filter(|it| it.created_at < own.created_at).filter(has_tag);
     earlier.max_by_key(|it| it.created_at).map(|it| it.image_digest.to_string())
+}
+
+fn numbers(tag: &str) -> Vec<u64> {
+    tag.split(|c: char| !c.is_ascii_digit()).filter_map(|part| part.parse().ok()).collect()
 }
 
 pub(crate) async fn show(visit: Visit) -> Content {
@@ -65,8 +74,9 @@ pub(crate) async fn show(visit: Visit) -> Content {
     let ancestors = if_allowed(ancestors)?.unwrap_or_default();
 
     // The default is never a newer build, which would swap new and resolved findings.
-    let from = visit.query_text("from").or_else(|| earlier_digest(&image, &others));
+    let from = visit.query_text("from").or_else(|| added_before(&image, &others, str::eq));
     let from = from.or(build?.previous);
+    let from = from.or_else(|| added_before(&image, &others, |a, b| numbers(a) < numbers(b)));
     let from = from.or_else(|| ancestors.first().map(|it| it.image_digest.to_string()));
 
     let offers = offers(&image, others, &ancestors);
