@@ -258,7 +258,8 @@ async fn update(session: &Session, args: UpdateArgs) -> Result<(), Failure> {
 
     let stored = get(session, id).await?;
     if let Some(mark) = fields["last_updated"].as_f64().filter(|_| !args.force) {
-        origin::check(session, id, mark, stored.policy.and_then(|it| it.last_updated)).await?;
+        let stored = stored.policy.and_then(|it| it.last_updated);
+        origin::check(session, id, &document, mark, stored).await?;
     }
 
     let active = stored.active;

@@ -93,7 +93,8 @@ pub(crate) struct ReviewArgs {
     /// Comment for the history
     #[arg(long, value_name = "TEXT")]
     comment: Option<String>,
-    /// Fail unless the request still has this revision, as shown by 'waiver get'
+    /// Fail unless the request still has this revision, as shown by 'waiver get'. Required to
+    /// approve a document
     #[arg(long, value_name = "REVISION")]
     revision: Option<String>,
 }
@@ -106,10 +107,7 @@ pub(crate) async fn run(session: &Session, command: WaiverCommand) -> Result<Exi
             let waiver = client.call(GetWaiver { waiver: id }).await?;
             output.object(session.out, "Waiver", &waiver, facts(&waiver))?;
         }
-        WaiverCommand::Document { id } => {
-            let document = client.call(GetWaiverDocument { waiver: id }).await?;
-            session.out.print(&pretty(&document)?)?;
-        }
+        WaiverCommand::Document { id } => document(session, &client, id).await?,
         WaiverCommand::Renew(args) => renew(session, &client, args).await?,
         WaiverCommand::Approve(args) => review(session, &client, args, true).await?,
         WaiverCommand::Reject(args) => review(session, &client, args, false).await?,
@@ -170,6 +168,20 @@ async fn list(session: &Session, client: &Client, args: ListArgs) -> Result<(), 
     Ok(())
 }
 
+async fn document(session: &Session, client: &Client, id: String) -> Result<(), Failure> {
+    // Read first, so that a concurrent change makes the revision too old and not too new.
+    let known = client.call(GetWaiver { waiver: id }).await?;
+    let document = client.call(GetWaiverDocument { waiver: known.id.clone() }).await?;
+    session.out.print(&pretty(&document)?)?;
+
+    if let Some(request) = &known.request {
+        let id = text::shell(&known.id);
+        let command = format!("kedgectl waiver approve {id} --revision {}", request.revision);
+        session.ui.note(&format!("to approve this document, run '{command}'"));
+    }
+    Ok(())
+}
+
 async fn renew(session: &Session, client: &Client, args: RenewArgs) -> Result<(), Failure> {
     let RenewArgs { expires, reason, waiver: IdArgs { id, output } } = args;
     let known = client.call(GetWaiver { waiver: id }).await?;
@@ -200,6 +212,13 @@ async fn review(
         return Err(Failure::error(format!("{} has no pending request", known.id))
             .hint("list the requests with 'kedgectl waiver list --status pending'"));
     };
+
+    // The requester can replace a document after the approver has read it.
+    if approve && request.has_document && revision.is_none() {
+        let command = format!("kedgectl waiver document {}", text::shell(&known.id));
+        return Err(Failure::usage(format!("approving {} requires --revision", known.id))
+            .hint(format!("read the document with '{command}', which also prints its revision")));
+    }
 
     note_facts(session.ui, &facts(&known));
     let (verb, done) = if approve { ("approve", "approved") } else { ("reject", "rejected") };

@@ -5,9 +5,10 @@
 use crate::apply::{Result, Work, cut, reject};
 use crate::event::{self, Draft};
 use crate::row::{self, StateError, rows};
-use crate::{correction, image, signature, triage, vex};
+use crate::{correction, image, signature, tag, triage, vex};
 use kedge_artifact::digest::Digest;
 use kedge_model::approval::{Answer, Change, DeletedImages, HeldChange, LEVEL, Request, Settings};
+use kedge_model::command::AddImage;
 use kedge_model::event::EventLevel;
 use kedge_model::image::Image;
 use kedge_model::limits::{
@@ -197,6 +198,24 @@ pub(crate) fn protects_analysis(work: &Work<'_, '_>, image: &Image) -> Read<bool
         Some(result) => Ok(!result.is_imported()),
         None => Ok(deleted_images(&work.txn, &image.account)?.0.contains(&short(&image.digest))),
     }
+}
+
+/// Returns true if an import would give a tag that nodes analyze an image that no node has seen. Such
+/// an import can name any digest.
+pub(crate) fn protects_tag(work: &Work<'_, '_>, image: &Image, command: &AddImage) -> Read<bool> {
+    let AddImage { account, registry, repository, tag: name, .. } = command;
+    if image.result.is_some() || !is_required(work, account)? {
+        return Ok(false);
+    }
+
+    let known = tag::tag(&work.txn, account, registry, repository, name)?;
+    for (digest, _) in known.map(|tag| tag.history).unwrap_or_default() {
+        let result = image::brief(&work.txn, account, &digest)?.and_then(|image| image.result);
+        if result.is_some_and(|result| !result.is_imported()) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 pub(crate) fn forget_image(work: &mut Work<'_, '_>, image: &Image) -> Read<()> {

@@ -89,12 +89,16 @@ pub(crate) fn import(
         return Ok(image);
     }
 
-    if approval::protects_analysis(work, &image)? {
+    if approval::protects_analysis(work, &image)? || approval::protects_tag(work, &image, &command)?
+    {
         write(work, &image)?;
         approval::hold(work, &image.account, HeldChange::Sbom(image.digest, result.clone()))?;
         return match image.result {
             Some(_) => Ok(image),
-            None => add_with_analysis(work, &command, Priority::Interactive),
+            None => {
+                let command = AddImage { force: true, ..command };
+                add_with_analysis(work, &command, Priority::Interactive)
+            }
         };
     }
 

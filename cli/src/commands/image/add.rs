@@ -94,6 +94,18 @@ pub(crate) async fn add(session: &Session, args: AddArgs) -> Result<Exit, Failur
         let member = Artifact::Image(super::names::with_name(&args.image, &image));
         version::associate(session, &client, names, &member).await?;
     }
+    // Without an analysis, a pending import has no result until another user acts.
+    let is_blocked =
+        image.kedge_pending_approval.is_some() && image.analysis_status != AnalysisStatus::Analyzed;
+    if is_blocked && (args.wait || !args.get.is_empty()) {
+        let digest = &image.image_digest;
+        let message =
+            format!("{digest} has no result until its SBOM is approved or a node analyzes it");
+        return Err(
+            Failure::error(message).hint(format!("wait with 'kedgectl image wait {digest}'"))
+        );
+    }
+
     let image = if args.wait || !args.get.is_empty() {
         follow(session, &client, &image.image_digest.to_string(), args.timeout).await?
     } else {

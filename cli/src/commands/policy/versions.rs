@@ -74,7 +74,15 @@ pub(super) async fn document(session: &Session, name: &Path) -> Result<PolicyDoc
             (&text, newest.versions.first().map_or(1, |version| version.version))
         }
     };
-    let operation = GetPolicyVersion { policy_id: id.to_owned(), version: number };
+    stored(session, id, number).await
+}
+
+pub(super) async fn stored(
+    session: &Session,
+    id: &str,
+    version: u64,
+) -> Result<PolicyDocument, Failure> {
+    let operation = GetPolicyVersion { policy_id: id.to_owned(), version };
     let found = session.client()?.call(operation).await?;
     serde_json::from_str(found.policy.get()).map_err(Failure::error)
 }

@@ -166,6 +166,26 @@ async fn no_single_user_can_hide_a_finding_when_approval_is_required() {
 }
 
 #[tokio::test]
+async fn an_import_with_another_digest_needs_approval_to_take_over_an_analyzed_tag() {
+    let fixture = Fixture::start().await;
+    fixture.add_image("shop/web", &python_image(&[DJANGO])).await;
+    fixture.require_approval().await;
+
+    let sbom = json!({"bomFormat": "CycloneDX", "specVersion": "1.6", "components": []});
+    for (digit, name, is_held) in
+        [("1", "web:1", true), ("2", "web:1", true), ("3", "new:1", false)]
+    {
+        let tag = format!("{}/shop/{name}", fixture.registry.host());
+        let request = json!({"tags": [tag], "digest": format!("sha256:{}", digit.repeat(64))});
+        let parts = [("request", &request), ("sbom", &sbom)];
+        let image = send(&fixture.node.admin, "/kedge/v1/imports/images", &parts).await.json();
+
+        assert_eq!(image["kedge_pending_approval"].is_string(), is_held, "{image}");
+        assert_eq!(image["analysis_status"] == "analyzed", !is_held, "{image}");
+    }
+}
+
+#[tokio::test]
 async fn a_key_that_the_requester_created_cannot_approve() {
     let fixture = Fixture::start().await;
     let admin = &fixture.node.admin;

@@ -43,7 +43,7 @@ pub(super) fn add_requests(
             HeldChange::Signer(signer, _) => rows::of_signer(signer),
             HeldChange::Sbom(digest, result) => {
                 let mut row = Row::new(change.waiver(), "replaces the analysis", at);
-                row.waiver.subject = format!("imported SBOM from {}", result.catalogers);
+                row.waiver.subject = "imported SBOM".to_owned();
                 row.waiver.scope = rows::image_name(view, account, digest)?;
                 row.waiver.author.clone_from(&by);
                 row.waiver.reason = package_counts(view, account, digest, result)?;
