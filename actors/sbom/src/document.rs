@@ -22,6 +22,8 @@ pub struct DocumentInfo {
     pub digest: Option<Digest>,
     /// Set if the target is a version of the application `name`.
     pub release: Option<Release>,
+    /// `REGISTRY/REPOSITORY@DIGEST`, by which readers of the Syft format match VEX products.
+    pub repo_digest: Option<String>,
 }
 
 impl DocumentInfo {

@@ -1,6 +1,7 @@
 //! Merges SBOMs and records which input each package came from.
 
 use crate::{Document, SbomError, check_packages};
+use kedge_artifact::distro::Distro;
 use kedge_artifact::package::{LICENSES_MAX, LOCATIONS_MAX};
 use kedge_artifact::package::{Package, PackageId};
 use kedge_artifact::problem::Problem;
@@ -91,7 +92,7 @@ pub fn merge(documents: &[Document]) -> Result<MergedSbom, SbomError> {
             schema: SBOM_SCHEMA,
             generator: generator(documents),
             target: plain(documents),
-            distro: same(documents, |document| document.sbom.distro.clone()).flatten(),
+            distro: distro(documents),
             packages,
             problems: problems.into_iter().collect(),
             relationships: relationships.into_iter().collect(),
@@ -171,6 +172,16 @@ fn same<T: PartialEq>(documents: &[Document], of: impl Fn(&Document) -> T) -> Op
     let (first, rest) = documents.split_first()?;
     let value = of(first);
     rest.iter().all(|document| of(document) == value).then_some(value)
+}
+
+/// Returns the distribution if it is the same in all documents that have or need one.
+fn distro(documents: &[Document]) -> Option<Distro> {
+    let has_system =
+        |it: &&Sbom| it.distro.is_some() || it.packages.iter().any(|it| it.kind.is_os());
+    let mut systems = documents.iter().map(|document| &document.sbom).filter(has_system);
+
+    let first = systems.next()?.distro.clone();
+    systems.all(|sbom| sbom.distro == first).then_some(first).flatten()
 }
 
 fn generator(documents: &[Document]) -> Generator {

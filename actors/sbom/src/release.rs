@@ -39,7 +39,12 @@ impl Release {
         sbom.problems.sort();
 
         let name = self.name.clone();
-        let info = DocumentInfo { name, created: Some(created), digest: None, release: Some(self) };
+        let info = DocumentInfo {
+            name,
+            created: Some(created),
+            release: Some(self),
+            ..DocumentInfo::default()
+        };
         write(&sbom, format, &info)
     }
 }

@@ -120,6 +120,7 @@ struct RelationshipIn {
 struct SourceIn {
     id: String,
     name: String,
+    version: String,
     #[serde(rename = "type")]
     kind: String,
     metadata: Option<serde_json::Value>,
@@ -244,6 +245,11 @@ fn distro(found: DistroIn) -> Option<Distro> {
 fn source(source: SourceIn, gathered: &mut DocumentBuilder) {
     let image = source.kind == "image";
     let mut target = plain_target(if image { TargetKind::Image } else { TargetKind::Directory });
+    if source.kind == "directory" && !source.name.is_empty() && !source.version.is_empty() {
+        let release = crate::Release::new(&source.name, &source.version);
+        gathered.subject = crate::foreign::subject(release.purl());
+    }
+
     gathered.info.name = source.name;
     let value = source.metadata.or(source.target).unwrap_or_default();
     if gathered.info.name.is_empty() {

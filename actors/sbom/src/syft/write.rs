@@ -102,6 +102,8 @@ enum SourceMetadata<'a> {
         manifest_digest: String,
         media_type: &'static str,
         tags: [&'static str; 0],
+        #[serde(skip_serializing_if = "<[_]>::is_empty")]
+        repo_digests: &'a [String],
         image_size: u64,
         layers: Vec<LayerOut>,
         #[serde(skip_serializing_if = "Option::is_none")]
@@ -208,6 +210,7 @@ fn source<'a>(target: &'a Target, info: &'a DocumentInfo, id: String) -> Source<
             manifest_digest: text(target.manifest),
             media_type: "application/vnd.oci.image.manifest.v1+json",
             tags: [],
+            repo_digests: info.repo_digest.as_slice(),
             image_size: target.layers.iter().map(|layer| layer.size).sum(),
             layers: target.layers.iter().map(layer).collect(),
             architecture: target.platform.as_ref().map(|platform| &*platform.architecture),

@@ -15,12 +15,14 @@ use kedge_api::kedge::applications::{
 };
 use kedge_artifact::purl;
 use kedge_artifact::reference::Reference;
+use kedge_artifact::sbom::Sbom;
 use kedge_artifact::vex::image_products;
 use kedge_model::permission::Permission;
-use kedge_sbom::{Format, Release};
+use kedge_sbom::{DocumentInfo, Format, Release, write};
 use kedge_state::application::ArtifactTarget;
 use serde_json::json;
 use std::io::{Cursor, Write as _};
+use std::sync::Arc;
 use zip::ZipWriter;
 use zip::write::SimpleFileOptions;
 
@@ -62,14 +64,15 @@ pub(super) async fn export_version(
     let composition = load_composition(cx, caller, &application, &version)?;
     check_complete(&composition)?;
 
-    let stem = file_stem(&composition);
+    let stem = file_stem(&format!("{}-{}", composition.application.name, composition.version.name));
     let sbom = write_sbom(cx, &composition, format).await?;
     let vex = write_vex(cx, caller, &composition, internal).await?;
-    let files = [
+    let mut files = vec![
         (format!("{stem}.{}", extension(format)), sbom),
         (format!("{stem}.openvex.json"), vex),
         (format!("{stem}.artifacts.json"), list_artifacts(&composition)),
     ];
+    files.extend(separate_sboms(cx, &composition, format).await?);
 
     let archive = blocking(move || archive(&files)).await?;
     let archive = archive.map_err(|error| AppError::internal(format!("export: {error}")))?;
@@ -108,6 +111,33 @@ async fn write_sbom(
     let release = release(composition);
     let created = composition.version.created_at;
     blocking(move || release.write(merged.sbom, format, created)).await
+}
+
+/// An SBOM has one distribution, so a scanner cannot check the OS packages of a release that has
+/// several. In that case, this returns the file of each artifact with a distribution.
+async fn separate_sboms(
+    cx: &Context,
+    composition: &Composition,
+    format: Format,
+) -> Result<Vec<(String, Vec<u8>)>, AppError> {
+    let names = composition.members.iter().map(Member::display_name);
+    let sboms = names.zip(results::load_sboms(cx, composition).await?);
+    let mut sboms: Vec<_> = sboms.filter_map(|(name, sbom)| Some((name, sbom?))).collect();
+    sboms.retain(|(_, sbom)| sbom.distro.is_some());
+    if sboms.iter().all(|(_, sbom)| sbom.distro == sboms[0].1.distro) {
+        return Ok(Vec::new());
+    }
+
+    let created = Some(composition.version.created_at);
+    let file = move |(number, (name, sbom)): (usize, (String, Arc<Sbom>))| {
+        let short = file_stem(name.rsplit('/').next().unwrap_or_default());
+        let path = format!("artifacts/{number}-{short}.{}", extension(format));
+        let image = name.parse::<Reference>().ok().zip(sbom.target.manifest);
+        let repo_digest = image.map(|(reference, digest)| format!("{}@{digest}", reference.name()));
+        let info = DocumentInfo { name, created, repo_digest, ..DocumentInfo::default() };
+        (path, write(&sbom, format, &info))
+    };
+    blocking(move || (1..).zip(sboms).map(file).collect()).await
 }
 
 async fn write_vex(
@@ -175,8 +205,7 @@ fn list_artifacts(composition: &Composition) -> Vec<u8> {
 }
 
 /// Returns a file name that is safe in a header and in an archive.
-fn file_stem(composition: &Composition) -> String {
-    let name = format!("{}-{}", composition.application.name, composition.version.name);
+fn file_stem(name: &str) -> String {
     let safe = |c: char| if c.is_ascii_alphanumeric() || c == '.' { c } else { '-' };
     let name: String = name.chars().map(safe).collect();
     match name.trim_start_matches(['.', '-']) {
