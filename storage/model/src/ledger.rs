@@ -44,6 +44,8 @@ pub struct Movement {
     pub opening: u64,
     /// New, returned, reopened, or now rated at least high.
     pub opened: u64,
+    /// How many of these an additional build has in common with a current build of its repository.
+    pub copied: u64,
     /// The newer build lacks the finding.
     pub fixed: u64,
     /// Hidden by a decision or a statement.
@@ -73,6 +75,15 @@ impl Movement {
             .saturating_sub(self.closed())
     }
 
+    /// Cancels copied against superseded findings. A build and the one that it replaces are both
+    /// current until the older one stops running.
+    pub fn cancel_copies(&mut self) {
+        let count = self.copied.min(self.superseded);
+        self.opened -= count;
+        self.copied -= count;
+        self.superseded -= count;
+    }
+
     /// Adds the movement of another team in the same period.
     pub const fn add(&mut self, other: &Self) {
         self.opening += other.opening;
@@ -82,6 +93,7 @@ impl Movement {
     /// Adds the movement of a later period.
     pub const fn extend(&mut self, later: &Self) {
         self.opened += later.opened;
+        self.copied += later.copied;
         self.fixed += later.fixed;
         self.accepted += later.accepted;
         self.superseded += later.superseded;

@@ -38,6 +38,8 @@ pub(super) struct Version {
     pub(super) is_release: bool,
     /// Whether the tag also has a revision, commit or date.
     has_build: bool,
+    /// Whether the tag names a commit after the release.
+    is_described: bool,
 }
 
 impl Version {
@@ -51,6 +53,7 @@ impl Version {
 
         // `1.2` usually follows the newest `1.2.x`, and `1.2.3` the newest `1.2.3-r4`.
         let is_alias = self.numbers.len() != other.numbers.len()
+            || self.is_described != other.is_described
             || (self.is_release && other.is_release && !(self.has_build && other.has_build));
         (!is_alias).then(|| self.is_release.cmp(&other.is_release))
     }
@@ -80,6 +83,13 @@ pub(super) fn parse(tag: &str, has_minor_lines: bool) -> Option<ParsedTag> {
     Some(ParsedTag { line, version: Some(version) })
 }
 
+/// Returns true for the tag of a pull request, such as `pr-42`.
+pub(super) fn is_pull_request(tag: &str) -> bool {
+    let tag = tag.to_ascii_lowercase();
+    let mut names = tag.split(['-', '_']).map(|word| word.trim_end_matches(char::is_numeric));
+    names.any(|name| ["mr", "pr", "pull"].contains(&name))
+}
+
 /// Splits `v1.2.3rc1` into its numbers, of which it needs two, and `rc1`.
 fn leading_version(word: &str) -> Option<(Vec<u64>, &str)> {
     let word = word.strip_prefix('v').unwrap_or(word);
@@ -92,7 +102,7 @@ fn leading_version(word: &str) -> Option<(Vec<u64>, &str)> {
 
 /// Returns the words that name a variant, and the version that the other words describe.
 fn parse_suffix<'a>(numbers: Vec<u64>, words: &[&'a str]) -> (Vec<&'a str>, Version) {
-    let mut version = Version { numbers, is_release: true, has_build: false };
+    let mut version = Version { numbers, is_release: true, has_build: false, is_described: false };
     let mut variant = Vec::new();
     let mut follows_variant = false;
 
@@ -112,6 +122,7 @@ fn parse_suffix<'a>(numbers: Vec<u64>, words: &[&'a str]) -> (Vec<&'a str>, Vers
 
         version.is_release &= !is_pre_release;
         version.has_build |= is_build;
+        version.is_described |= is_described;
         follows_variant = !is_pre_release && !is_build;
         if follows_variant || is_variant_word {
             variant.push(*word);
@@ -267,5 +278,6 @@ mod tests {
         assert_eq!(compare("1.2", "1.2.9"), None);
         assert_eq!(compare("1.2.0", "1.2.0-r2"), None);
         assert_eq!(compare("1.2.0", "v1.2.0"), None);
+        assert_eq!(compare("v1.2.0", "v1.2.0-5-g3f9c2ab"), None);
     }
 }

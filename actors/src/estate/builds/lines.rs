@@ -68,6 +68,8 @@ pub(super) struct Lines<'a> {
     pub(super) all: Vec<Vec<Member<'a>>>,
     /// By build: a tag that is in no line.
     own_lines: Vec<Option<&'a str>>,
+    /// By build: whether it is a pre-release or the build of a pull request.
+    previews: Vec<bool>,
 }
 
 impl<'a> Lines<'a> {
@@ -75,6 +77,7 @@ impl<'a> Lines<'a> {
     pub(super) fn new(builds: &'a [Build<'a>], minor_lines: &[String]) -> Self {
         let mut lines: HashMap<_, Vec<Member<'a>>> = HashMap::new();
         let mut own_lines = vec![None; builds.len()];
+        let previews = builds.iter().map(is_preview).collect();
 
         for (position, build) in builds.iter().enumerate() {
             for (name, repository, tag) in names(build) {
@@ -96,7 +99,11 @@ impl<'a> Lines<'a> {
 
         // A version is a better explanation than a commit, so its lines come first.
         all.sort_by_key(|members| (members[0].version.is_none(), members[0].tag));
-        Self { builds, all, own_lines }
+        Self { builds, all, own_lines, previews }
+    }
+
+    pub(super) fn is_preview(&self, member: &Member<'_>) -> bool {
+        member.version.as_ref().map_or(self.previews[member.build], |it| !it.is_release)
     }
 
     /// Returns the standing of each build.
@@ -141,7 +148,7 @@ impl<'a> Lines<'a> {
         }
 
         let order = match newer.version.as_ref().zip(older.version.as_ref()) {
-            Some((new, old)) if old.is_release && !new.is_release => None,
+            _ if self.is_preview(newer) && !self.is_preview(older) => None,
             Some((new, old)) => new.compare(old),
             None => Some(Ordering::Equal),
         };
@@ -167,6 +174,16 @@ fn names<'a>(build: &Build<'a>) -> Vec<(&'a str, &'a str, &'a str)> {
         names.retain(|(.., tag)| !is_untagged(tag));
     }
     names
+}
+
+/// A commit tag looks the same on every branch, so the build's other tags decide.
+fn is_preview(build: &Build<'_>) -> bool {
+    let tags: Vec<&str> = names(build).into_iter().map(|(.., tag)| tag).collect();
+    let versions: Vec<_> = tags.iter().filter_map(|tag| line::parse(tag, false)?.version).collect();
+    if versions.iter().any(|version| version.is_release) {
+        return false;
+    }
+    !versions.is_empty() || tags.into_iter().any(line::is_pull_request)
 }
 
 /// A pattern matches a repository with or without its host.
@@ -231,6 +248,8 @@ mod tests {
         assert_eq!(replaced(&["1.0.0", "1.1.0-rc.1", "1.1.0-rc.2"]), [1]);
         assert_eq!(replaced(&["1.0.0", "1.1.0-rc.1", "1.1.0"]), [0, 1]);
         assert_eq!(replaced(&["main-0a1b2c3", "pr-7-1a1b2c3"]), [0_usize; 0]);
+        assert_eq!(replaced(&["sha-0a1b2c3", "pr-7 sha-1a1b2c3"]), [0_usize; 0]);
+        assert_eq!(replaced(&["sha-0a1b2c3", "2.0.0-rc.1 sha-1a1b2c3"]), [0_usize; 0]);
     }
 
     #[test]

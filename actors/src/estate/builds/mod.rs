@@ -189,16 +189,20 @@ fn statuses(
 fn histories(images: &[DatedImage], minor_lines: &[String]) -> (Vec<LineHistory>, HashSet<String>) {
     let builds = to_builds(images);
     let is_superseded = |member: &Member<'_>| images[member.build].asset.is_superseded;
-    let is_release = |member: &Member<'_>| member.version.as_ref().is_none_or(|it| it.is_release);
+    let lines = Lines::new(&builds, minor_lines);
 
     let mut histories = Vec::new();
     let mut tags = HashSet::new();
     let mut counted = HashSet::new();
-    for mut members in Lines::new(&builds, minor_lines).all {
-        if !members.iter().any(is_superseded) {
+    for line in &lines.all {
+        if !line.iter().any(is_superseded) {
             continue;
         }
-        members.retain(|member| is_superseded(member) || is_release(member));
+
+        // A fix in a preview has not reached the releases.
+        let has_release = line.iter().any(|member| !lines.is_preview(member));
+        let mut members: Vec<&Member<'_>> = line.iter().collect();
+        members.retain(|member| !(has_release && lines.is_preview(member)));
         tags.extend(members.iter().map(|member| member.tag.to_owned()));
         members.retain(|member| counted.insert(member.build));
 
@@ -209,6 +213,12 @@ fn histories(images: &[DatedImage], minor_lines: &[String]) -> (Vec<LineHistory>
             (latest, images[member.build].asset.digest)
         });
         histories.push(LineHistory { name: newest.tag.to_owned(), builds: dated.collect() });
+    }
+
+    // A tag also stands for the builds of other platforms, whose lines may have no history.
+    let others = lines.all.iter().flatten().filter(|it| !counted.contains(&it.build));
+    for member in others {
+        tags.remove(member.tag);
     }
     (histories, tags)
 }

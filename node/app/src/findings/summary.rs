@@ -100,6 +100,7 @@ impl Week {
         let Movement {
             opening,
             opened,
+            copied: _,
             fixed,
             accepted,
             superseded,

@@ -12,7 +12,7 @@ use crate::schema::least;
 use crate::world::{ALICE, Answer, BOB, Call, World};
 use callers::{Callers, Outcome};
 use kedge_api::routes::{Access, Body, Method, Route, all};
-use objects::{DECISION, FORM, Objects, absent};
+use objects::{DECISION, FORM, Objects, WAIVER, absent};
 use serde_json::{Value, json};
 use wiremock::MockServer;
 
@@ -167,7 +167,10 @@ async fn each_caller(
                     continue;
                 }
                 let answer = caller.sign(world.call(route.method.as_str(), path)).send().await;
-                let is_there = *which != "own" || is_personal(route) || answer.status != 404;
+                // The waiver is a decision, which has no document.
+                let may_be_missing =
+                    is_personal(route) || route.path == "/kedge/v1/waivers/{waiver}/document";
+                let is_there = *which != "own" || may_be_missing || answer.status != 404;
                 let is_right = expected.fits(&answer) && is_there;
                 let what =
                     || format!("{}, {which}: {} {}", caller.name, answer.status, answer.text);
@@ -189,6 +192,7 @@ fn anonymous(answer: &Answer, ids: &Objects) -> String {
     for before in ["decision ", "decisions/"] {
         text = text.replace(&format!("{before}{}", ids[DECISION]), before);
     }
+    text = text.replace(&ids[WAIVER].replace(':', " "), "decision ");
     for id in ids.values().filter(|id| id.len() > 2) {
         text = text.replace(id.as_str(), "");
     }

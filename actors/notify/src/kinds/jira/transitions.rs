@@ -5,17 +5,38 @@ use crate::limits::JIRA_LIST_CHARS_MAX;
 use crate::message::line;
 use serde_json::{Value, json};
 
-/// Statuses and resolutions of completed work, best first.
-const DONE_NAMES: [&str; 4] = ["Done", "Fixed", "Resolved", "Closed"];
+/// Statuses and resolutions of completed work, best first within each language.
+const DONE_NAMES: [&str; 20] = [
+    "Done",
+    "Fixed",
+    "Resolved",
+    "Closed",
+    "Fertig",
+    "Erledigt",
+    "Behoben",
+    "Gelöst",
+    "Terminé",
+    "Terminé(e)",
+    "Corrigé",
+    "Résolu",
+    "Hecho",
+    "Finalizada",
+    "Listo",
+    "Resuelta",
+    "Concluído",
+    "Resolvido",
+    "Completato",
+    "Risolto",
+];
 
 /// Parts of the names that abandon an issue, which are also in the Done category: in English, German,
 /// French, Spanish, Portuguese and Italian.
-const REJECTION_WORDS: [&str; 20] = [
+const REJECTION_WORDS: [&str; 25] = [
     "reject",
     "won't",
     "cancel",
     "decline",
-    "duplicat",
+    "duplica",
     "obsolet",
     "cannot",
     "abgelehnt",
@@ -24,6 +45,11 @@ const REJECTION_WORDS: [&str; 20] = [
     "abbrechen",
     "nicht",
     "duplikat",
+    "verwerf",
+    "verworfen",
+    "doublon",
+    "abandon",
+    "scart",
     "rejet",
     "annul",
     "ne sera pas",
@@ -128,6 +154,7 @@ mod tests {
     #[test]
     fn the_category_selects_the_transition_in_any_language() {
         assert_eq!(closing(&["Abgelehnt", "Fertig"], "").unwrap(), "Fertig");
+        assert_eq!(closing(&["Verworfen", "Archiviert", "Erledigt"], "").unwrap(), "Erledigt");
         assert_eq!(closing(&["完了"], "").unwrap(), "完了");
         assert_eq!(closing(&["Canceled", "Shipped", "Done"], "").unwrap(), "Done");
         assert_eq!(closing(&["Done", "Shipped"], "shipped").unwrap(), "Shipped");

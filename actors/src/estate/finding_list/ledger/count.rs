@@ -7,15 +7,30 @@ use crate::estate::finding_list::record::State;
 use crate::estate::finding_list::table::{Entry, Table};
 use kedge_artifact::advisory::SeverityRank;
 use kedge_estate::Numbers;
+use kedge_model::build::Supersession;
 use std::collections::{BTreeMap, HashMap, HashSet};
 
-pub(super) fn holdings(cache: &Cache, current: &Numbers, earlier: &Holdings) -> Holdings {
+pub(super) fn holdings(
+    cache: &Cache,
+    current: &Numbers,
+    earlier: &Holdings,
+    marks: &[Supersession],
+) -> Holdings {
     let table = &cache.table;
     let (mut groups, positions) = groups(cache, current);
 
     let known: HashSet<u64> = earlier.0.iter().flat_map(|group| group.assets.clone()).collect();
-    let is_new = |number: &u32| !known.contains(&prefix(&table.asset(*number).digest));
+    let departed = marks.iter().filter(|mark| known.contains(&prefix(&mark.image)));
+    let successors: HashSet<u64> = departed.map(|mark| prefix(&mark.by)).collect();
+
+    // A build may have arrived long before the one that it replaces stopped running.
+    let is_new = |number: &u32| {
+        let asset = prefix(&table.asset(*number).digest);
+        !known.contains(&asset) || successors.contains(&asset)
+    };
     let arrivals: Numbers = current.iter().filter(is_new).collect();
+    arrivals.iter().for_each(|number| groups[positions[number as usize]].has_new_build = true);
+
     let arrivals = table.padded(&arrivals);
     let current = table.padded(current);
 

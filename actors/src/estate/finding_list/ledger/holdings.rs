@@ -21,7 +21,10 @@ pub(super) struct Group {
     /// Sorted by key.
     #[serde(skip)]
     pub(super) counts: Vec<Count>,
-    /// The sorted keys that the assets which are new in the group have, at any severity.
+    /// Whether an asset is new, or has replaced one since the earlier holdings.
+    #[serde(skip)]
+    pub(super) has_new_build: bool,
+    /// The sorted keys that these assets have, at any severity.
     #[serde(skip)]
     pub(super) arrived_keys: Vec<u32>,
     /// Whether the findings of an asset are unknown.
@@ -166,7 +169,9 @@ fn compare(old: &Group, new: &Group, fate: &dyn Fn(u64) -> Fate) -> Movement {
 
         // These were opened and accepted in the same period.
         let accepted = u64::from(count.accepted.saturating_sub(before.accepted + closed));
-        movement.opened += u64::from(count.open.saturating_sub(before.open)) + accepted;
+        let added = u64::from(count.open.saturating_sub(before.open));
+        movement.opened += added + accepted;
+        movement.copied += if has_arrivals && before.open > 0 { added + accepted } else { 0 };
         movement.accepted += accepted;
     }
 
@@ -182,7 +187,8 @@ fn compare(old: &Group, new: &Group, fate: &dyn Fn(u64) -> Fate) -> Movement {
         movement.accepted += u64::from(accepted);
 
         let is_carried = new.arrived_keys.binary_search(&before.key).is_ok();
-        let is_present = if has_arrivals { is_carried } else { after.is_some() };
+        let is_present =
+            if has_arrivals || new.has_new_build { is_carried } else { after.is_some() };
         let cause = if is_reassessed {
             &mut movement.reassessed
         } else if is_deleted {
@@ -236,8 +242,26 @@ mod tests {
     }
 
     #[test]
+    fn a_build_that_is_deployed_in_a_later_period_changes_nothing() {
+        let both = || group("shop", &[1, 2], 2, 0);
+        let mut week = movement(group("shop", &[1], 1, 0), both());
+        assert_eq!(week.opened, 1);
+
+        week.extend(&movement(both(), group("shop", &[2], 1, 0)));
+        week.cancel_copies();
+        assert_eq!(week, Movement::default());
+    }
+
+    #[test]
     fn a_finding_is_fixed_if_the_new_build_lacks_it() {
         let fixed = movement(group("shop", &[1, 2], 2, 0), group("shop", &[1, 3], 1, 0));
+        assert_eq!(fixed, Movement { fixed: 1, ..Movement::default() });
+    }
+
+    #[test]
+    fn a_fix_counts_if_it_is_deployed_later_and_another_line_still_has_the_finding() {
+        let deployed = Group { has_new_build: true, ..group("shop", &[1, 3], 1, 0) };
+        let fixed = movement(group("shop", &[1, 2, 3], 2, 0), deployed);
         assert_eq!(fixed, Movement { fixed: 1, ..Movement::default() });
     }
 

@@ -12,7 +12,7 @@ use kedge_artifact::time::Timestamp;
 use kedge_model::ledger::{Baseline, Change, LEVEL, Movement, OTHER_TEAMS};
 use kedge_model::limits::LEDGER_TEAMS_MAX;
 use kedge_model::tokens::AccountName;
-use kedge_state::{ledger, version};
+use kedge_state::{build, ledger, version};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
@@ -58,7 +58,8 @@ impl Estate {
 
         let since = periods.first().map_or(baseline.at, |period| period.start).max(start);
         let recorded = periods.into_iter().map(|period| period.teams.into_iter().collect());
-        let teams = recorded.chain([latest]).reduce(joined).unwrap_or_default();
+        let mut teams = recorded.chain([latest]).reduce(joined).unwrap_or_default();
+        teams.values_mut().for_each(Movement::cancel_copies);
         Ok(Some(Movements { since, teams }))
     }
 
@@ -113,6 +114,7 @@ impl Estate {
         let (cache, data) = self.updated(account, assets, until).await?;
 
         let assets = assets.clone();
+        let marks = self.indexer.shared.handle.read(|view| build::supersessions(view, account))?;
         off_thread(move || {
             let current = assets.current(&cache.table);
             let lacks_teams = cache.teams.needs_labels() && !cache.details.missing.is_empty();
@@ -120,7 +122,7 @@ impl Estate {
                 return Ok(None);
             }
 
-            let mut holdings = count::holdings(&cache, &current, &earlier);
+            let mut holdings = count::holdings(&cache, &current, &earlier, &marks);
             let fate = count::fates(&cache.table, &current);
             drop(cache);
 

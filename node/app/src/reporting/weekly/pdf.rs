@@ -221,7 +221,9 @@ pub(super) fn draw(report: &WeeklyReport) -> Vec<u8> {
     let title = format!("Weekly report · account {account} · {}", report.period);
     sheet.text_before(RIGHT, 46.0, SOFT, &title);
     rule(sheet, LEFT, RIGHT, 57.0);
-    let headline = TextStyle { size: 15.0, ..BOLD };
+    let large = TextStyle { size: 15.0, ..BOLD };
+    let is_long = large.lines(&report.headline, width, 3).len() > 2;
+    let headline = if is_long { TextStyle { size: 12.0, ..BOLD } } else { large };
     let y = paragraph(sheet, (LEFT, 81.0), width, 2, headline, &report.headline);
     let y = paragraph(sheet, (LEFT, y - 3.0), width, 3, SOFT, &report.summary);
     figures(sheet, report, y);

@@ -218,21 +218,21 @@ impl Maker<'_> {
         let system = self.world.app.system();
         let create = Create {
             account: account.into(),
-            action: Action::Assign("someone".into()),
+            action: Action::Accept,
             scope: Scope::Asset,
             coverage: system.estate().store_coverage(Coverage::default()).await.unwrap(),
             summary: Summary { teams: vec!["red-team".into()], ..Summary::default() },
-            terms: Terms { reason: String::new(), expires_at: None },
+            terms: Terms { reason: "isolated".into(), expires_at: None },
             notice: None,
         };
-        // IDs count from 1 in each account, so only the second is unknown to the other account.
-        let count = if self.user.0 == ALICE.0 { 2 } else { 1 };
-        for _ in 0..count {
+        // IDs count from 1 in each account, so only later ones are unknown to the other account.
+        let (decision, waiver) = if self.user.0 == ALICE.0 { (2, 3) } else { (1, 1) };
+        for _ in 0..waiver {
             let command = Change::Create(Box::new(create.clone())).into();
             system.handle().propose(Caller::Node(NodeId(1)), command).await.unwrap();
         }
-        self.keep(DECISION, &json!(count));
-        self.keep(WAIVER, &json!(format!("decision:{count}")));
+        self.keep(DECISION, &json!(decision));
+        self.keep(WAIVER, &json!(format!("decision:{waiver}")));
     }
 
     async fn images(&mut self) {

@@ -58,7 +58,13 @@ async fn decide(world: &World, user: User, filter: &str, scope: &str) -> Answer 
 /// Sends a valid request if the route accepts team roles.
 async fn call(world: &World, user: User, route: &Route, path: &str) -> Answer {
     let is_check = route.path.starts_with(IMAGE) && route.path.ends_with("/check");
-    let query = if is_check { format!("?tag={BLUE_TAG}") } else { String::new() };
+    let query = match route.path {
+        _ if is_check => format!("?tag={BLUE_TAG}"),
+        "/kedge/v1/images/{image_digest}/changes" => {
+            format!("?from={}", path.split('/').nth(4).unwrap())
+        }
+        _ => String::new(),
+    };
     let call = world.call(route.method.as_str(), &format!("{path}{query}")).by(user);
     let body = match (route.method.as_str(), route.path) {
         ("POST", "/kedge/v1/decisions") => decision("state=all", "asset"),
@@ -121,9 +127,8 @@ async fn matrix_of_a_team_member() {
             assert_eq!(status, call(&world, ALICE, route, &path(&blue)).await.status, "{what}");
         } else {
             let expected = match route.path {
-                // The decision has no request to review, and the waiver was just revoked.
-                "/kedge/v1/decisions/{id}/review" => 409,
-                "/kedge/v1/waivers/{waiver}/review" => 404,
+                // The decisions have no request to review.
+                "/kedge/v1/decisions/{id}/review" | "/kedge/v1/waivers/{waiver}/review" => 409,
                 // The repository belongs to the other team.
                 "/v2/images" => 403,
                 WAIVER => 204,
