@@ -162,6 +162,8 @@ def triage_new_findings(visitor: Visitor) -> None:
         visitor.click("//input[@name='all']")
         visitor.press(action)
         visitor.visible("//dialog//textarea[@name='reason']").send_keys("Reviewed in the weekly triage")
+        if action == "Accept risk":
+            visitor.click("//dialog//input[@name='exploited']")
         visitor.click("//dialog//button[@value='confirm']")
         visitor.sees("is in effect.")
     assert visitor.clicks - clicks <= TRIAGE_CLICKS_MAX, visitor.clicks - clicks
