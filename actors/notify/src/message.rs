@@ -387,10 +387,32 @@ pub(crate) mod tests {
             topic.event = kedge_model::alert::OPENED_EVENT.into();
             (topic.count, topic.message) = (2, "tag failed".into());
         });
-        let expected = "is blocked by the active policy, and 1 more image fails the policy";
-        assert_eq!(title, format!("registry.example/shop/web:1 {expected}"));
+        assert_eq!(title, "tag failed (2 times)");
         assert_eq!(message().severity, "critical");
         assert_eq!(Message::of(&delivery(), "").url, "");
+    }
+
+    #[test]
+    fn the_title_of_an_alert_names_the_image_and_the_cause() {
+        let mut topic = message().topics.remove(0);
+        topic.event = kedge_model::alert::OPENED_EVENT.into();
+        topic.vulnerabilities.clear();
+        topic.count = 1;
+        topic.resources[0].name = "web:1".into();
+        topic.resources[0].failed_rules.push("dockerfile/exposed_ports".into());
+        assert_eq!(title(&topic), "web:1 is blocked by the rule dockerfile/exposed_ports");
+
+        topic.count = 3;
+        topic.resources[0].findings.push(AssetFinding {
+            id: "CVE-2031-1".into(),
+            severity: "high".into(),
+            known_exploited: false,
+            package: "django".into(),
+            version: "3.2".into(),
+            fixed_in: String::new(),
+        });
+        let expected = "web:1 is blocked by CVE-2031-1 (high), and 2 more images fail the policy";
+        assert_eq!(title(&topic), expected);
     }
 
     fn body(message: &Message) -> String {

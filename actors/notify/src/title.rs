@@ -32,7 +32,8 @@ pub(crate) fn title(topic: &Topic) -> String {
     }
 }
 
-/// Names the blocked images and the most urgent cause.
+/// Names the blocked images and the most urgent cause. Returns `None` if the cause is unknown, as in
+/// the list of past messages.
 fn of_alerts(topic: &Topic) -> Option<String> {
     let first = topic.resources.first().filter(|_| topic.event == OPENED_EVENT)?;
 
@@ -47,13 +48,7 @@ fn of_alerts(topic: &Topic) -> Option<String> {
             let exploited = if finding.known_exploited { ", known exploited" } else { "" };
             (resource, format!("{} ({}{exploited})", finding.id, finding.severity))
         }
-        None => (
-            first,
-            first
-                .failed_rules
-                .first()
-                .map_or("the active policy".into(), |it| format!("the rule {it}")),
-        ),
+        None => (first, format!("the rule {}", first.failed_rules.first()?)),
     };
 
     let title = format!("{} is blocked by {cause}", resource.name);
