@@ -24,6 +24,7 @@ pub mod proxy;
 pub mod reconcile;
 pub mod registries;
 pub mod remote;
+pub mod repairs;
 pub mod reports;
 pub mod runtime;
 pub(crate) mod services;

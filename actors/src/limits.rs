@@ -1,5 +1,9 @@
 //! Limits, timeouts and intervals, each with its rationale.
 
+mod disk;
+
+pub use disk::*;
+
 use std::time::Duration;
 
 /// Maximum restarts of one actor within [`RESTART_WINDOW`] before the node stops. A fault that
@@ -249,15 +253,6 @@ pub const PRUNE_ROUNDS_MAX: usize = 200;
 pub const COLLECT_INTERVAL: Duration = Duration::from_secs(300);
 /// Younger blobs are never collected, because the log entry that references them may be in flight.
 pub const COLLECT_AGE_MIN: Duration = Duration::from_secs(3_600);
-/// Size of the disk cache for layers and matches. The least recently used entries are evicted
-/// first.
-pub const CACHE_BYTES_MAX: u64 = 2 << 30;
-/// The disk forecast extrapolates the growth of this many days.
-pub const DISK_HISTORY_DAYS: i64 = 30;
-/// Daily samples that the disk forecast needs. A week includes working days and a weekend.
-pub const DISK_SAMPLES_MIN: usize = 7;
-/// Size of the file with these samples, which take about 40 bytes each.
-pub const DISK_HISTORY_BYTES_MAX: u64 = 16 * 1024;
 
 /// How often the credentials of registries are checked.
 pub const REGISTRY_CHECK_INTERVAL: Duration = Duration::from_secs(300);

@@ -20,6 +20,7 @@ use crate::metrics::Metrics;
 use crate::options::Options;
 use crate::registries::lookup::Registries;
 use crate::remote::dispatch::Dispatcher;
+use crate::repairs::Repairs;
 use crate::reports::Reports;
 use crate::runtime::cache::Cache;
 use crate::runtime::duty::{self, Duty};
@@ -281,6 +282,11 @@ impl System {
     #[must_use]
     pub fn notifications(&self) -> &Notifications {
         &self.inner.services.notifications
+    }
+
+    #[must_use]
+    pub fn repairs(&self) -> Repairs<'_> {
+        Repairs(&self.inner.services)
     }
 
     #[must_use]

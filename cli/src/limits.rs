@@ -61,3 +61,9 @@ pub(crate) const INTEGRATION_USERS_MAX: u32 = 1000;
 
 /// Timeout for each wait of the smoke tests. A node that is starting is ready within this time.
 pub(crate) const SMOKE_TEST_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(120);
+
+/// How long a repair waits for the feed sync that it requested. A first sync takes minutes.
+pub(crate) const REPAIR_SYNC_WAIT: std::time::Duration = std::time::Duration::from_secs(1_800);
+
+/// How often a repair checks whether that sync has ended.
+pub(crate) const REPAIR_SYNC_POLL_INTERVAL: std::time::Duration = std::time::Duration::from_secs(1);

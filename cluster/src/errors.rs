@@ -180,6 +180,9 @@ pub enum GetBlobError {
     /// The local replica is missing or corrupt, and there is no peer to fetch from.
     #[error(transparent)]
     Local(#[from] BlobError),
+    /// Every peer has reported that it does not have the blob.
+    #[error("blob {digest} is lost: no node has it")]
+    Lost { digest: BlobDigest },
     #[error("blob {digest} is not on any reachable node: {reason}")]
     Unavailable {
         digest: BlobDigest,

@@ -208,7 +208,7 @@ async fn listen(config: &Config) -> Result<Listener> {
 }
 
 /// Installs the process-wide TLS provider.
-fn install_crypto() {
+pub fn install_crypto() {
     // Fails only if an earlier node in this process installed the same provider.
     let _ = rustls::crypto::ring::default_provider().install_default();
 }

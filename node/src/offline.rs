@@ -141,6 +141,10 @@ fn run_restore(
     writeln!(out, "              at log index {}", restored.backup_index)?;
     let (count, bytes) = (restored.blobs_count, restored.blob_bytes);
     writeln!(out, "blobs         {count}, {bytes} bytes, all verified")?;
+    if restored.lost_count > 0 {
+        writeln!(out, "incomplete    lost before the backup: {} blobs", restored.lost_count)?;
+        writeln!(out, "              after the start, run: kedgectl system repair")?;
+    }
     writeln!(out, "jobs          {} requeued", restored.jobs_released_count)?;
     if restored.messages_held_count > 0 {
         writeln!(

@@ -263,6 +263,14 @@ keyspaces! {
     Relationships = 0xaa, Account;
     /// Settings for the automatic analysis of running images, by account.
     RunningAnalyses = 0xab, Account;
+    /// The options with which Kubernetes calls a webhook, by (account, name).
+    WebhookRegistrations = 0xac, Account;
+    /// The replaced keys that a webhook still accepts, by (account, name).
+    WebhookOldKeys = 0xad, Account;
+    /// Markers for lost blobs that an administrator has dropped, by digest.
+    DroppedBlobs = 0xae, Cluster;
+    /// Counts of undelivered messages that an endpoint has not been informed of, by (account, id).
+    DroppedMessages = 0xaf, Account;
     /// Remediation targets and the approval setting, by account.
     TriageSettings = 0xc0, Account;
     /// Saved views by (account, lowercase name).

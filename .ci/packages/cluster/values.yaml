@@ -20,6 +20,10 @@ extraEnvFrom: [{secretRef: {name: extra}}]
 extraVolumes: [{name: extra, secret: {secretName: extra}}]
 extraVolumeMounts: [{name: extra, mountPath: /etc/kedge/extra, readOnly: true}]
 config:
+  app:
+    harbor:
+      registries:
+        - {name: harbor.example.com, sent_as: ["core:8080"], pull_from: "http://core:8080"}
   store: {snapshot_every_entries: 20000000}
   work:
     running: {analyze: false}

@@ -62,5 +62,6 @@ pub use names::normalize_package;
 pub use nvd::file::each_item as each_nvd_item;
 pub use parallel::Threads;
 pub use parse::{Item, ParseError, ReadSeek, Report, parse, parse_changes, parse_on};
+pub use ranges::scheme as version_scheme;
 pub use source::{SOURCES, Source};
 pub use text::is_cve;

@@ -37,7 +37,8 @@ impl<'a> Event<'a> {
 }
 
 /// Returns the version scheme for a scope.
-pub(crate) fn scheme(scope: &Scope, kind: RangeKind) -> Scheme {
+#[must_use]
+pub fn scheme(scope: &Scope, kind: RangeKind) -> Scheme {
     match scope {
         Scope::Distro { id, .. } => match id.as_str() {
             "debian" | "ubuntu" | "echo" => Scheme::Deb,

@@ -69,9 +69,10 @@ pub use channels::{has_extended_support, has_fips_builds, shows_extended_support
 pub use coverage::{NVD_DATA_MISSING, lacks_rating};
 pub use dedupe::highest_epss;
 pub use headers::{KERNEL_HEADERS, KERNEL_HEADERS_SUPPRESSED};
-pub use matchers::kinds::{is_same_name, scheme_of};
+pub use matchers::kinds::{ecosystem_of, is_same_name, scheme_of};
 pub use names::{is_in_range, names};
 pub use needs::needed_scopes;
+pub use row::may_affect;
 pub use run::{GO_BY_VERSION, OS_BY_NVD};
 pub use vendor::has_vendor_builds;
 pub use vex::adjust::{PlainMatch, Suppression, adjust, name_hashes, product_hashes};

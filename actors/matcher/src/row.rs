@@ -3,12 +3,13 @@
 use std::collections::HashMap;
 
 use kedge_artifact::advisory::{Affected, Level, Range, RangeKind, Scope, Verdict};
+use kedge_artifact::finding::MatchRule;
 use kedge_artifact::package::{Package, PackageDetails};
 use kedge_artifact::rpm_module::{self, UNKNOWN_STREAM};
 use kedge_version::{Options, Scheme, VersionError, ranges};
 
 use crate::matchers::kinds::{self, Data, Naming};
-use crate::matchers::{Context, Lookup, os};
+use crate::matchers::{Context, Lookup, Role, os};
 
 /// The position of a version relative to a row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -280,6 +281,27 @@ impl<'a> VersionComparer<'a> {
             && is_inside(ends.last, (None, None, last_affected.as_deref()))?;
         Ok(if inside { Place::Inside(Part::Whole) } else { Place::Outside })
     }
+}
+
+/// Returns true if a row lists a version as affected. A version that cannot be compared counts as
+/// affected, so that a search does not miss it.
+#[must_use]
+pub fn may_affect(row: &Affected, scheme: Scheme, version: &str) -> bool {
+    let lookup = Lookup {
+        scope: &row.scope,
+        name: row.package.as_str().into(),
+        level: row.level,
+        version: version.into(),
+        scheme,
+        rule: MatchRule::Distro,
+        role: Role::Base,
+    };
+    let mut bounds = BoundIds::default();
+    let versions = Versions::of(row, &mut bounds);
+
+    let place =
+        VersionComparer::new(&lookup, bounds.count(), Options::default()).place(row, &versions);
+    row.verdict != Verdict::Unaffected && !matches!(place, Ok(Place::Fixed | Place::Outside))
 }
 
 const fn is_open(range: &Range) -> bool {

@@ -132,18 +132,22 @@ impl Options {
     }
 }
 
-/// Parses the first profile of a credentials file.
+/// Parses the first profile of a credentials file that has an access key.
 fn keys_in(text: &str) -> Option<Keys> {
-    let value = |name: &str| {
-        text.lines().find_map(|line| {
+    let lines: Vec<&str> = text.lines().map(str::trim).collect();
+    let value = |profile: &[&str], name: &str| {
+        profile.iter().find_map(|line| {
             let (key, value) = line.split_once('=')?;
             (key.trim() == name).then(|| Zeroizing::new(value.trim().to_owned()))
         })
     };
+
+    let mut profiles = lines.split(|line| line.starts_with('['));
+    let (profile, id) = profiles.find_map(|it| Some((it, value(it, "aws_access_key_id")?)))?;
     Some(Keys {
-        id: value("aws_access_key_id")?.to_string(),
-        secret: value("aws_secret_access_key")?,
-        session: value("aws_session_token"),
+        id: id.to_string(),
+        secret: value(profile, "aws_secret_access_key")?,
+        session: value(profile, "aws_session_token"),
     })
 }
 
@@ -195,5 +199,15 @@ mod tests {
         );
         assert_eq!(format!("{keys:?}"), "Keys(AK)");
         assert!(keys_in("aws_access_key_id = AK").is_none());
+    }
+
+    #[test]
+    fn keys_come_from_one_profile() {
+        let other = "[b]\naws_access_key_id=B\naws_secret_access_key=b\naws_session_token=t";
+        let keys = keys_in(&format!("[a]\naws_access_key_id=A\naws_secret_access_key=a\n{other}"));
+        assert!(keys.unwrap().session.is_none());
+
+        assert!(keys_in(&format!("[a]\naws_access_key_id=A\n{other}")).is_none());
+        assert_eq!(keys_in(&format!("[default]\nregion=x\n{other}")).unwrap().id, "B");
     }
 }

@@ -30,6 +30,10 @@ pub struct Dockerfile<'a> {
     /// For a guessed Dockerfile: each `RUN` instruction of the text, and the `created_by` of its
     /// history entry.
     pub runs: &'a [(String, String)],
+    /// The user in the image's configuration. A runtime uses it, whatever the text contains.
+    pub configured_user: Option<&'a str>,
+    /// The ports in the image's configuration, such as `22/tcp`. They include those of its base.
+    pub configured_ports: &'a [String],
 }
 
 /// The facts about one image under one tag. `None` means unknown: rules that need the field cannot

@@ -195,7 +195,9 @@ impl PreparedTarget {
     pub fn stack(&self) -> Option<Stack> {
         let (Some(_), Some(_)) = self.documents() else { return None };
         let catalogers = self.reading.cache_key();
-        let mut name = format!("{:?}\0{}\0{catalogers}", self.image.kind, self.squash.files);
+        // The operating system decides whether any feed covers the image.
+        let os = self.image.platform.as_ref().map_or("", |platform| &platform.os);
+        let mut name = format!("{:?}\0{}\0{catalogers}\0{os}", self.image.kind, self.squash.files);
         let mut layers = Vec::with_capacity(self.image.layers.len());
         for layer in &self.image.layers {
             let key = LayerKey::of(layer)?;

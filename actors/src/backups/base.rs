@@ -1,24 +1,20 @@
 //! Selects and verifies the base of an incremental backup. The base is always a full backup, so a
 //! restore needs at most two files.
 
-use super::{DAY_MS, StoredBackup, past};
+use super::{DAY_MS, StoredBackup, past, reading};
 use kedge_artifact::time::Timestamp;
 use kedge_cluster::ClusterId;
 use kedge_cluster::offline::backup::{Base, Passphrase, contents};
 use kedge_offsite::Store;
-use std::io::{self, Read};
-use tokio::io::{AsyncReadExt as _, DuplexStream};
 
-/// How far the download may be ahead of the verification.
-const BUFFER_BYTES: usize = 1 << 20;
-
-/// Returns the newest full backup, unless the next full backup is due.
+/// Returns the newest complete full backup, unless the next full backup is due.
 pub(super) fn select(
     kept: &[StoredBackup],
     full_interval_days: u32,
     now: Timestamp,
 ) -> Option<&StoredBackup> {
-    let full = past(kept, now).iter().rfind(|backup| backup.base.is_none())?;
+    let full =
+        past(kept, now).iter().rfind(|backup| backup.base.is_none() && !backup.is_incomplete)?;
     (now.0 - full.at.0 < i64::from(full_interval_days) * DAY_MS).then_some(full)
 }
 
@@ -30,31 +26,11 @@ pub(super) async fn read(
     cluster: ClusterId,
     passphrase: Passphrase,
 ) -> Result<Base, String> {
-    let (mut output, input) = tokio::io::duplex(BUFFER_BYTES);
-    let verifying =
-        kedge_task::spawn_blocking(move || contents(BlockingReader(input), &passphrase));
-    match store.read(name, &mut output).await {
-        // The verification stopped early, and its error is the cause.
-        Err(kedge_offsite::Error::Io { source, .. })
-            if source.kind() == io::ErrorKind::BrokenPipe => {}
-        Err(error) => return Err(error.to_string()),
-        Ok(_) => {}
-    }
-    drop(output);
-    let verified = verifying.await.map_err(|error| error.to_string())?;
-    let found = verified.map_err(|error| error.to_string())?;
+    let found = reading::read(store, name, move |input| Ok(contents(input, &passphrase)?)).await?;
     if found.header.base.is_some() || found.header.cluster != cluster.0 {
         return Err("the file is not a full backup of this cluster".to_owned());
     }
     Ok(Base { backup: found.header.backup, blobs: found.here })
-}
-
-struct BlockingReader(DuplexStream);
-
-impl Read for BlockingReader {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        tokio::runtime::Handle::current().block_on(self.0.read(buffer))
-    }
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! Scheduled backups. The leader creates backups, deletes those outside the retention rules
 //! (`retention`), and periodically verifies the newest one with a *test restore* into a temporary
-//! directory (`test_restore`). Backups can be incremental (`base`).
+//! directory (`test_restore`). Backups can be incremental (`base`). `reading` restores single blobs.
 //!
 //! The schedule is not part of the replicated state. File names (`names`) record when a backup was
 //! created and last restored, so a new leader continues where the previous one stopped.
@@ -9,7 +9,9 @@ pub mod options;
 
 mod base;
 mod names;
+mod reading;
 mod retention;
+mod schedule;
 mod test_restore;
 
 pub use names::StoredBackup;
@@ -17,14 +19,15 @@ pub use names::StoredBackup;
 use crate::runtime::fault::Fault;
 use crate::runtime::shared::Shared;
 use kedge_artifact::time::Timestamp;
-use kedge_cluster::offline::backup::{Backup, Base, Passphrase, backup, pieces};
+use kedge_cluster::offline::BackupError;
+use kedge_cluster::offline::backup::{Backup, BackupSummary, Base, Passphrase, backup, pieces};
 use kedge_model::backup::{Change, LEVEL, Outcome};
 use kedge_model::command::{Command, entities};
 use kedge_offsite::Store;
 use kedge_state::version;
 use options::BackupOptions;
 use parking_lot::Mutex;
-use retention::RetentionRules;
+use schedule::{DueAction, LatestTimes, RestoreAttempt, old, past};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
@@ -45,6 +48,8 @@ const ROLE_NEEDS: &str = "access to the bucket";
 const MINUTE_MS: i64 = 60_000;
 const DAY_MS: i64 = 24 * 60 * MINUTE_MS;
 
+type BackupResult = Result<BackupSummary, BackupError>;
+
 /// The status of scheduled backups, as known to this node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BackupStatus {
@@ -64,91 +69,6 @@ struct Memory {
     failure: Option<(Timestamp, String)>,
     failed: Option<Instant>,
     tried: Option<RestoreAttempt>,
-}
-
-/// The last test restore started on this node.
-#[derive(Debug, Clone, Copy)]
-struct RestoreAttempt {
-    begun: Timestamp,
-    /// When the backup was created.
-    made: Timestamp,
-}
-
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-struct LatestTimes {
-    made: Option<Timestamp>,
-    restored: Option<Timestamp>,
-}
-
-#[derive(Debug, PartialEq, Eq)]
-enum DueAction {
-    Nothing,
-    Backup,
-    Restore,
-}
-
-impl LatestTimes {
-    fn of(kept: &[StoredBackup], now: Timestamp) -> Self {
-        let made = past(kept, now).iter().rfind(|it| !it.is_base_missing).map(|it| it.at);
-        Self { made, restored: kept.iter().filter_map(|backup| backup.restored_at).max() }
-    }
-
-    /// Returns false if the clock was set back since the listing.
-    fn is_before(self, now: Timestamp) -> bool {
-        self.made.max(self.restored).is_none_or(|at| at <= now)
-    }
-
-    fn due(
-        self,
-        options: &BackupOptions,
-        tried: Option<RestoreAttempt>,
-        now: Timestamp,
-    ) -> DueAction {
-        let Some(made) = self.made else { return DueAction::Backup };
-        if now.0 - made.0 >= i64::from(options.interval_minutes) * MINUTE_MS {
-            return DueAction::Backup;
-        }
-        let restore_ms = i64::from(options.test_restore_days) * DAY_MS;
-        let is_old = self.restored.is_none_or(|at| now.0 - at.0 >= restore_ms);
-        // A failed test restore is likely to fail again, and it reads the whole backup. Retry only
-        // after a day, or when there is a newer backup.
-        let is_backing_off = tried.is_some_and(|trial| {
-            trial.made == made && (0..DAY_MS).contains(&(now.0 - trial.begun.0))
-        });
-        if restore_ms > 0 && is_old && !is_backing_off {
-            DueAction::Restore
-        } else {
-            DueAction::Nothing
-        }
-    }
-}
-
-/// Returns the backups created up to `now`, given a list sorted oldest first. A wrong clock can
-/// date a backup in the future. Scheduling and retention ignore such a backup until its time is
-/// reached.
-fn past(kept: &[StoredBackup], now: Timestamp) -> &[StoredBackup] {
-    &kept[..kept.partition_point(|backup| backup.at <= now)]
-}
-
-/// Returns the backups up to `now` that are outside the retention rules. These are always retained:
-/// the backup just created, the newest one that passed a test restore, and the base of every
-/// retained backup.
-fn old<'a>(
-    kept: &'a [StoredBackup],
-    now: Timestamp,
-    keep: RetentionRules,
-    made: &str,
-) -> Vec<&'a StoredBackup> {
-    let past = past(kept, now);
-    let mut stay = keep.of(past.iter().map(|backup| backup.at));
-    // A backup without its base must not displace a backup that can be restored.
-    let mut complete = past.iter().filter(|backup| !backup.is_base_missing);
-    stay.extend(keep.of(complete.clone().map(|backup| backup.at)));
-    stay.extend(complete.rfind(|backup| backup.restored_at.is_some()).map(|backup| backup.at));
-    let (retained, mut old): (Vec<_>, Vec<_>) =
-        kept.iter().partition(|it| it.at > now || it.name == made || stay.contains(&it.at));
-    old.retain(|backup| retained.iter().all(|it| it.base.as_ref() != Some(&backup.name)));
-    old
 }
 
 /// Creates, prunes and tests scheduled backups.
@@ -229,7 +149,7 @@ impl Backups {
 
     fn remember(&self, newest: LatestTimes) {
         self.memory.lock().newest = Some((Instant::now(), newest));
-        self.shared.metrics.backups(newest.made, newest.restored);
+        self.shared.metrics.backups(newest.completed, newest.restored);
     }
 
     /// Lists the destination and returns the backup status.
@@ -323,39 +243,77 @@ impl Backups {
     ///
     /// # Errors
     /// Fails if no destination is configured, another backup is running, or writing or pruning
-    /// fails. A failed write leaves no file.
+    /// fails. A failed write leaves no file. If blobs are lost, the backup is stored and then
+    /// reported as a failure.
     pub async fn make(&self) -> Result<String, Fault> {
         let store = self.store().await?;
         let _place = self.begin()?;
         let passphrase = self.passphrase().await?;
         let now = self.shared.now();
-        let (name, base) = match self.base(&store, &passphrase, now).await? {
+        let (mut name, base) = match self.base(&store, &passphrase, now).await? {
             Some((name, base)) => (names::of_increment(&name, now), Some(base)),
             None => (names::of_backup(&self.cluster(), now), None),
         };
-        let (writer, made) = pieces(PIECES_WAITING);
-        let handle = self.shared.handle.clone();
-        let what = Backup { passphrase, base };
-        let making = kedge_task::spawn(async move { backup(&handle, what, writer).await });
-        let (sender, content) = mpsc::channel(1);
-        let forwarding = forward(made, making, sender);
-        let (written, ()) = tokio::join!(store.write(&name, content), forwarding);
-        let bytes = written.map_err(failed)?;
+
+        // The name must show whether the backup is complete, which is known only at its end.
+        let attempt = |may_be_incomplete| Backup {
+            passphrase: passphrase.clone(),
+            base: base.clone(),
+            may_be_incomplete,
+        };
+        let (mut written, mut made) = self.write(&store, &name, attempt(false)).await;
+        let is_incomplete =
+            matches!(made, Some(Err(BackupError::Lost { .. } | BackupError::Blob { .. })));
+        if is_incomplete {
+            name = names::of_incomplete(&name);
+            (written, made) = self.write(&store, &name, attempt(true)).await;
+        }
+        let bytes = written?;
         tracing::info!(name, bytes, "scheduled backup created");
+
         // Update the schedule before anything else can fail: the backup exists, so the next one is
         // due an interval later.
         let known = self.memory.lock().newest;
         if let Some((_, newest)) = known {
-            self.remember(LatestTimes { made: Some(now), ..newest });
+            let completed = if is_incomplete { newest.completed } else { Some(now) };
+            self.remember(LatestTimes { made: Some(now), completed, ..newest });
         }
-        self.record_event(&name, Outcome::Made, String::new()).await;
+        if !is_incomplete {
+            self.record_event(&name, Outcome::Made, String::new()).await;
+        }
         self.delete_old(&store, &name).await.map_err(|fault| {
             failed(format!(
                 "backup {name} was created, but old backups could not be deleted: {}",
                 fault.message
             ))
         })?;
+
+        if is_incomplete {
+            let count = made.and_then(Result::ok).map_or(0, |summary| summary.lost.len());
+            let text = format!(
+                "backup {name} was created, but is incomplete (lost documents: {count}); list and \
+                 repair them with 'kedgectl system repair'"
+            );
+            return Err(Fault::permanent("backup_incomplete", 409, text));
+        }
         Ok(name)
+    }
+
+    /// Returns the size of the stored file, and the backup's result unless the store failed first.
+    async fn write(
+        &self,
+        store: &Store,
+        name: &str,
+        what: Backup,
+    ) -> (Result<u64, Fault>, Option<BackupResult>) {
+        let (writer, chunks) = pieces(PIECES_WAITING);
+        let handle = self.shared.handle.clone();
+        let making = kedge_task::spawn(async move { backup(&handle, what, writer).await });
+
+        let (sender, content) = mpsc::channel(1);
+        let (written, made) =
+            tokio::join!(store.write(name, content), forward(chunks, making, sender));
+        (written.map_err(failed), made)
     }
 
     /// Returns the base of the next backup with its file name, or `None` for a full backup.
@@ -468,110 +426,19 @@ impl Backups {
 }
 
 /// Forwards the chunks of a backup, followed by an end marker or an error.
-async fn forward<T, E: std::fmt::Display>(
-    mut made: mpsc::Receiver<Vec<u8>>,
-    making: tokio::task::JoinHandle<Result<T, E>>,
+async fn forward(
+    mut chunks: mpsc::Receiver<Vec<u8>>,
+    making: tokio::task::JoinHandle<BackupResult>,
     content: mpsc::Sender<Result<Option<Vec<u8>>, String>>,
-) {
-    while let Some(piece) = made.recv().await {
-        if content.send(Ok(Some(piece))).await.is_err() {
-            // The store failed and reports its own error.
-            return;
-        }
+) -> Option<BackupResult> {
+    while let Some(piece) = chunks.recv().await {
+        // If the store failed, it reports its own error.
+        content.send(Ok(Some(piece))).await.ok()?;
     }
-    let end = match making.await {
-        Ok(Ok(_)) => Ok(None),
-        Ok(Err(error)) => Err(error.to_string()),
-        Err(error) => Err(error.to_string()),
-    };
+
+    let made = making.await.unwrap_or_else(|error| Err(BackupError::Stopped(error.to_string())));
+    let end = made.as_ref().map(|_| None).map_err(BackupError::to_string);
     // The store may have failed in the meantime.
     let _ = content.send(end).await;
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn backups_take_priority_over_test_restores() {
-        let options = BackupOptions { interval_minutes: 60, ..BackupOptions::default() };
-        let at = |minutes: i64| Some(Timestamp(minutes * MINUTE_MS));
-        let due = |made, restored, now: i64| {
-            LatestTimes { made, restored }.due(&options, None, Timestamp(now * MINUTE_MS))
-        };
-        assert_eq!(due(None, None, 0), DueAction::Backup);
-        assert_eq!(due(at(0), None, 60), DueAction::Backup);
-        assert_eq!(due(at(0), None, 59), DueAction::Restore);
-        assert_eq!(due(at(0), at(1), 59), DueAction::Nothing);
-        let week = 7 * 24 * 60;
-        assert_eq!(due(at(week), at(1), week), DueAction::Nothing);
-        assert_eq!(due(at(week), at(1), week + 1), DueAction::Restore);
-        let never = BackupOptions { test_restore_days: 0, ..options.clone() };
-        let newest = LatestTimes { made: at(0), restored: None };
-        assert_eq!(newest.due(&never, None, Timestamp(0)), DueAction::Nothing);
-    }
-
-    #[test]
-    fn a_restore_that_failed_waits_a_day_or_for_a_newer_backup() {
-        let options = BackupOptions { interval_minutes: 10_000, ..BackupOptions::default() };
-        let due = |made, now| {
-            let tried = RestoreAttempt { begun: Timestamp(5), made: Timestamp(1) };
-            let newest = LatestTimes { made: Some(Timestamp(made)), restored: None };
-            newest.due(&options, Some(tried), Timestamp(now))
-        };
-        assert_eq!(due(1, 5), DueAction::Nothing);
-        assert_eq!(due(1, 4 + DAY_MS), DueAction::Nothing);
-        assert_eq!(due(1, 5 + DAY_MS), DueAction::Restore);
-        assert_eq!(due(2, 6), DueAction::Restore);
-    }
-
-    fn kept(times: &[i64]) -> Vec<StoredBackup> {
-        let kept = |at: &i64| StoredBackup {
-            name: at.to_string(),
-            at: Timestamp(*at),
-            ..StoredBackup::default()
-        };
-        times.iter().map(kept).collect()
-    }
-
-    #[test]
-    fn a_backup_from_the_future_stops_no_others_and_displaces_none() {
-        let (kept, now) = (kept(&[1, 2, 3, i64::MAX]), Timestamp(3));
-        assert_eq!(LatestTimes::of(&kept, now).made, Some(now));
-        assert_eq!(LatestTimes::of(&kept[3..], now).made, None);
-        let keep = RetentionRules { last: 1, days: 0, weeks: 0, months: 0 };
-        let names = |made| {
-            let old = old(&kept, now, keep, made);
-            old.into_iter().map(|backup| backup.name.as_str()).collect::<Vec<_>>()
-        };
-        assert_eq!(names("3"), ["1", "2"]);
-        assert_eq!(names("2"), ["1"], "what was just made stays");
-    }
-
-    #[test]
-    fn a_base_is_retained_as_long_as_a_retained_backup_needs_it() {
-        let mut kept = kept(&[1, 2, 3, 4, 5]);
-        (kept[1].base, kept[4].base) = (Some("1".to_owned()), Some("3".to_owned()));
-        let times = |kept: &[StoredBackup], now| {
-            let keep = RetentionRules { last: 1, days: 0, weeks: 0, months: 0 };
-            old(kept, Timestamp(now), keep, "").iter().map(|it| it.at.0).collect::<Vec<_>>()
-        };
-        assert_eq!(times(&kept, 5), [1, 2, 4]);
-        assert_eq!(times(&kept, 4), [1, 2], "5 is ahead of the guarded time and needs 3");
-        kept[1].restored_at = Some(Timestamp(2));
-        assert_eq!(times(&kept, 5), [4]);
-
-        kept[4].is_base_missing = true;
-        kept.remove(2);
-        assert_eq!(times(&kept, 5), [0; 0], "4 is the newest backup that can be restored");
-        assert_eq!(LatestTimes::of(&kept, Timestamp(5)).made, Some(Timestamp(4)));
-    }
-
-    #[test]
-    fn a_listing_from_before_a_clock_correction_is_not_reused() {
-        let at = |ms| Some(Timestamp(ms));
-        assert!(LatestTimes { made: at(5), restored: None }.is_before(Timestamp(5)));
-        assert!(!LatestTimes { made: at(6), restored: None }.is_before(Timestamp(5)));
-        assert!(!LatestTimes { made: at(1), restored: at(6) }.is_before(Timestamp(5)));
-    }
+    Some(made)
 }

@@ -4,11 +4,15 @@
 //!
 //! An incremental backup is stored as `<base's name>.increment.<time>.kedge`. Releases before 0.15
 //! do not list such a file, and delete it together with its base.
+//!
+//! The name of a backup that lacks lost blobs ends with `.incomplete.kedge`. Releases before 0.20
+//! ignore such a file.
 
 use kedge_artifact::time::Timestamp;
 use kedge_cluster::offline::backup::INCREMENT_MARK;
 
 const END: &str = ".kedge";
+const INCOMPLETE_END: &str = ".incomplete.kedge";
 const RESTORED: &str = ".restored-";
 /// Number of leading digits of the cluster ID in a file name.
 const CLUSTER_DIGITS: usize = 8;
@@ -26,6 +30,16 @@ pub struct StoredBackup {
     /// File name of the full backup that this incremental backup needs.
     pub base: Option<String>,
     pub is_base_missing: bool,
+    /// Whether the backup lacks blobs that no node had.
+    pub is_incomplete: bool,
+}
+
+impl StoredBackup {
+    /// Returns true if a restore would have all data.
+    #[must_use]
+    pub const fn is_whole(&self) -> bool {
+        !self.is_base_missing && !self.is_incomplete
+    }
 }
 
 /// Formats a time as `20261223T052200Z`, which is valid in any file system or object store.
@@ -61,11 +75,20 @@ pub(crate) fn of_increment(base: &str, now: Timestamp) -> String {
     format!("{base}{INCREMENT_MARK}{}{END}", compact(now))
 }
 
+/// Returns the file name for a backup that may lack blobs, given its usual name.
+pub(crate) fn of_incomplete(name: &str) -> String {
+    format!("{}{INCOMPLETE_END}", name.strip_suffix(END).unwrap_or(name))
+}
+
+fn without_end(name: &str) -> Option<&str> {
+    name.strip_suffix(INCOMPLETE_END).or_else(|| name.strip_suffix(END))
+}
+
 /// Returns a backup's time and the name of its base, or `None` for any other file.
 fn parse<'a>(begin: &str, name: &'a str) -> Option<(Timestamp, Option<&'a str>)> {
-    let full = |name: &str| time(name.strip_prefix(begin)?.strip_suffix(END)?);
+    let full = |name: &str| time(without_end(name.strip_prefix(begin)?)?);
     match name.split_once(INCREMENT_MARK) {
-        Some((base, rest)) => Some((full(base).and(time(rest.strip_suffix(END)?))?, Some(base))),
+        Some((base, rest)) => Some((full(base).and(time(without_end(rest)?))?, Some(base))),
         None => Some((full(name)?, None)),
     }
 }
@@ -98,6 +121,7 @@ pub(crate) fn kept(
                 restored_at,
                 base: base.map(str::to_owned),
                 is_base_missing: base.is_some_and(|base| files.iter().all(|it| it.name != base)),
+                is_incomplete: file.name.ends_with(INCOMPLETE_END),
             })
         })
         .collect();

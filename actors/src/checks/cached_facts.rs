@@ -25,10 +25,12 @@ pub(super) struct CachedFacts {
     pub(super) dockerfile: String,
     pub(super) is_actual: bool,
     pub(super) runs: Vec<(String, String)>,
+    pub(super) user: String,
+    pub(super) ports: Vec<String>,
 }
 
 impl Stored for CachedFacts {
-    const VERSION: u8 = 6;
+    const VERSION: u8 = 8;
     const NAME: &'static str = "facts for policies";
 }
 
@@ -82,8 +84,8 @@ impl CachedFacts {
             accounts: extras.accounts.clone(),
             malware: extras.malware.clone(),
         };
-        let Dockerfile { text, actual, runs } = dockerfile.clone();
-        Self { extras, size, dockerfile: text, is_actual: actual, runs }
+        let Dockerfile { text, actual, runs, user, ports } = dockerfile.clone();
+        Self { extras, size, dockerfile: text, is_actual: actual, runs, user, ports }
     }
 }
 

@@ -104,12 +104,24 @@ pub(crate) struct ActiveDecisions {
     pub(crate) all: Vec<Arc<ActiveDecision>>,
     /// The vulnerability IDs in the decisions that close findings.
     closed_ids: Arc<HashSet<String>>,
+    /// Active decisions whose findings are lost. They have no effect, so their findings are open.
+    unreadable: Vec<Decision>,
     revision: u64,
     /// The period in which no decision expires.
     pub(crate) valid: Range<Timestamp>,
 }
 
 impl ActiveDecisions {
+    /// Returns true if a decision that was unreadable can now be read.
+    async fn is_repaired(&self, shared: &Shared) -> bool {
+        for row in &self.unreadable {
+            if CoverageIndex::load(shared, row).await.is_ok() {
+                return true;
+            }
+        }
+        false
+    }
+
     fn closing(&self) -> impl Iterator<Item = &Arc<ActiveDecision>> {
         self.all.iter().filter(|decision| decision.row.action.closes_findings())
     }
@@ -265,7 +277,7 @@ impl DecisionCache {
     /// Returns the same `Arc` for as long as the decisions are unchanged.
     ///
     /// # Errors
-    /// Fails if a decision cannot be read, because results would be wrong without it.
+    /// Fails if a decision is temporarily unavailable.
     pub(crate) async fn of(
         &self,
         shared: &Shared,
@@ -273,9 +285,14 @@ impl DecisionCache {
     ) -> Result<Arc<ActiveDecisions>, Fault> {
         let revision = shared.handle.read(|view| decision::revision(view, account))?;
         let (now, known) = (shared.now(), self.0.lock().get(account).cloned().unwrap_or_default());
-        if known.revision == revision && known.valid.contains(&now) {
+        if known.revision == revision
+            && known.valid.contains(&now)
+            && !known.is_repaired(shared).await
+        {
             return Ok(known);
         }
+
+        let mut unreadable = Vec::new();
         let mut loaded: HashMap<Digest, Arc<CoverageIndex>> =
             known.all.iter().map(|it| (it.row.coverage, Arc::clone(&it.coverage))).collect();
         let (mut all, mut valid) = (Vec::new(), Timestamp(i64::MIN)..Timestamp(i64::MAX));
@@ -290,7 +307,15 @@ impl DecisionCache {
             }
             let coverage = match loaded.get(&row.coverage) {
                 Some(coverage) => Arc::clone(coverage),
-                None => Arc::new(CoverageIndex::load(shared, &row).await?),
+                None => match CoverageIndex::load(shared, &row).await {
+                    Ok(coverage) => Arc::new(coverage),
+                    Err(error) if error.is_lost_document() => {
+                        tracing::error!(%account, id = row.id, %error, "ignoring unreadable decision");
+                        unreadable.push(row);
+                        continue;
+                    }
+                    Err(error) => return Err(error),
+                },
             };
             loaded.insert(row.coverage, Arc::clone(&coverage));
             all.push(Arc::new(ActiveDecision { row, coverage }));
@@ -298,8 +323,13 @@ impl DecisionCache {
 
         let closing = all.iter().filter(|it| it.row.action.closes_findings());
         let closed_ids = closing.flat_map(|it| it.coverage.vulnerabilities()).cloned().collect();
-        let active =
-            Arc::new(ActiveDecisions { all, closed_ids: Arc::new(closed_ids), revision, valid });
+        let active = Arc::new(ActiveDecisions {
+            all,
+            closed_ids: Arc::new(closed_ids),
+            unreadable,
+            revision,
+            valid,
+        });
         self.0.lock().insert(account.clone(), Arc::clone(&active));
         Ok(active)
     }

@@ -131,7 +131,11 @@ impl Evaluator {
             let (new, detail) = self.evaluate_tag(image, tag, inputs, &policy, memory).await?;
             let evaluation = new.row.clone();
             if store {
-                self.store_checked(new).await?;
+                match self.store_checked(new).await {
+                    // Gates must keep working. The verdict is stored once there is space.
+                    Err(error) if error.code == "disk_full" => {}
+                    stored => stored?,
+                }
             }
             Ok(Verdict { evaluation, detail, policy: policy.policy, admitted_at: None })
         })

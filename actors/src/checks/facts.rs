@@ -57,7 +57,7 @@ struct ImageContents {
 
 impl ImageContents {
     fn details(&self) -> ImageDetails<'_> {
-        let Dockerfile { text, actual, runs } = &self.dockerfile;
+        let Dockerfile { text, actual, runs, user, ports } = &self.dockerfile;
         let mode = if *actual { DockerfileMode::Actual } else { DockerfileMode::Guessed };
 
         ImageDetails {
@@ -65,7 +65,13 @@ impl ImageContents {
             files: self.has_files.then_some(&self.contents.files),
             extras: Some(&self.contents.extras),
             altered: self.has_files.then_some(&self.contents.altered),
-            dockerfile: Some(kedge_policy::Dockerfile { text, mode, runs }),
+            dockerfile: Some(kedge_policy::Dockerfile {
+                text,
+                mode,
+                runs,
+                configured_user: Some(user),
+                configured_ports: ports,
+            }),
             size: Some(self.size),
             layer_count: Some(u64::from(self.layer_count)),
             platform: Some(&self.platform),
@@ -100,11 +106,11 @@ impl Facts {
         cached: CachedFacts,
         contents: Option<Contents>,
     ) -> Self {
-        let CachedFacts { extras, size, dockerfile, is_actual, runs } = cached;
+        let CachedFacts { extras, size, dockerfile, is_actual, runs, user, ports } = cached;
 
         let has_files = contents.is_some();
         let contents = contents.unwrap_or_else(|| Contents { extras, ..Contents::default() });
-        let dockerfile = Dockerfile { text: dockerfile, actual: is_actual, runs };
+        let dockerfile = Dockerfile { text: dockerfile, actual: is_actual, runs, user, ports };
         Self::of_image(image, analysis, (contents, has_files), dockerfile, size)
     }
 

@@ -194,7 +194,7 @@ impl Matcher {
     /// Replaces the damaged files of the active generation with the copies of peers, and closes the
     /// generation, so that the next use opens it again.
     pub(crate) async fn repair(&self) -> Result<(), Fault> {
-        let mut loaded = self.loaded.lock().await;
+        let loaded = self.loaded.lock().await;
         if self.last_repair.lock().is_some_and(|at| at.elapsed() < FEED_REPAIR_INTERVAL) {
             return Ok(());
         }
@@ -205,12 +205,18 @@ impl Matcher {
             }
         }
 
-        // These hold the damaged files open, and remember the failed lookups.
+        *self.last_repair.lock() = Some(Instant::now());
+        drop(loaded);
+        self.close().await;
+        Ok(())
+    }
+
+    /// Drops the caches that hold damaged files open or remember failed lookups.
+    pub(crate) async fn close(&self) {
+        let mut loaded = self.loaded.lock().await;
         *loaded = None;
         self.segments.clear();
         self.row_caches.lock().clear();
-        *self.last_repair.lock() = Some(Instant::now());
-        Ok(())
     }
 
     /// Fetches the active generation to this node. If an earlier generation was already open, also

@@ -256,7 +256,13 @@ impl Evaluator {
         }
         let mut verdicts = vec![current];
         for HistoryEntry { evaluation, admitted_at, .. } in stored {
-            verdicts.push(Verdict { admitted_at, ..self.load_verdict(&evaluation, memory).await? });
+            match self.load_verdict(&evaluation, memory).await {
+                Ok(verdict) => verdicts.push(Verdict { admitted_at, ..verdict }),
+                Err(error) if error.is_lost_document() => {
+                    tracing::warn!(image = %evaluation.digest, %error, "omitting lost verdict from history");
+                }
+                Err(error) => return Err(error),
+            }
         }
         Ok(verdicts)
     }
@@ -318,10 +324,13 @@ impl Evaluator {
         policy: &str,
         memory: &MemoryBudget,
     ) -> Result<Verdict, Fault> {
-        match self.current(image, tag, policy).await? {
-            Some(current) => self.load_verdict(&current, memory).await,
-            None => self.evaluate(image, tag, Some(policy), true, memory).await,
+        if let Some(current) = self.current(image, tag, policy).await? {
+            match self.load_verdict(&current, memory).await {
+                Err(error) if error.is_lost_document() => {}
+                loaded => return loaded,
+            }
         }
+        self.evaluate(image, tag, Some(policy), true, memory).await
     }
 
     pub fn names(&self, image: &Image) -> Result<ImageNames, Fault> {

@@ -3,11 +3,14 @@
 use crate::runtime::fault::Fault;
 use crate::runtime::shared::blocking;
 use kedge_artifact::advisory::{
-    Advisory, AdvisorySource, Affected, Epss, Kev, Scope, SeverityRank, Vulnerability,
+    Advisory, AdvisorySource, Affected, Epss, Kev, RangeKind, Scope, SeverityRank, Vulnerability,
 };
+use kedge_artifact::package::PackageKind;
 use kedge_artifact::time::Timestamp;
 use kedge_feeds::dataset::{Dataset, DatasetError};
 use kedge_feeds::published::is_published;
+use kedge_matcher::{ecosystem_of, scheme_of};
+use kedge_version::Scheme;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -18,6 +21,12 @@ pub struct Search {
     pub ids: Vec<String>,
     /// A package name, as spelled in its scope.
     pub package: Option<String>,
+    /// The package's kind, which limits the scopes.
+    pub kind: Option<PackageKind>,
+    /// The distribution of an OS package. Has no effect if the data has none with this ID.
+    pub distribution: Option<String>,
+    /// A version that the record must affect.
+    pub version: Option<String>,
     /// A scope (`debian:12`), or all releases of a distribution (`debian`).
     pub scope: Option<String>,
     /// Minimum severity.
@@ -57,6 +66,21 @@ impl Search {
         let is_distro =
             matches!(&row.scope, Scope::Distro { id, .. } if id.eq_ignore_ascii_case(wanted));
         is_distro || row.scope.label().eq_ignore_ascii_case(wanted)
+    }
+
+    /// `distribution` is [`Self::distribution`] if the data has it.
+    fn has_package(&self, row: &Affected, distribution: Option<&String>) -> bool {
+        let has_kind = self.kind.is_none_or(|kind| match (&row.scope, ecosystem_of(kind)) {
+            (scope, Some(ecosystem)) => scope == ecosystem,
+            (Scope::Distro { id, .. }, None) => {
+                kind.is_os()
+                    && scheme(row) == scheme_of(kind)
+                    && distribution.is_none_or(|it| it == id)
+            }
+            (Scope::Cpe, None) => !kind.is_os(),
+            (Scope::Ecosystem { .. }, None) => false,
+        });
+        has_kind && self.version.as_ref().is_none_or(|version| affects(row, version))
     }
 
     fn keeps(&self, record: &Record) -> bool {
@@ -107,13 +131,22 @@ impl Search {
         after: Option<&RecordKey>,
         limit: usize,
     ) -> Result<(Vec<Record>, bool), DatasetError> {
+        let has_distribution = |wanted: &&String| {
+            let mut scopes = data.parts().iter().flat_map(|part| &part.scopes);
+            scopes.any(|it| matches!(&it.scope, Scope::Distro { id, .. } if id == *wanted))
+        };
+        let distribution = self.distribution.as_ref().filter(has_distribution);
+        let is_filtered = self.scope.is_some() || self.package.is_some();
+
         let mut records = Vec::new();
         for (place, mut advisory) in self.candidates(data)? {
             if after.is_some_and(|after| place <= *after) {
                 continue;
             }
-            advisory.affected.retain(|row| self.has_scope(row));
-            if self.scope.is_some() && advisory.affected.is_empty() {
+            advisory
+                .affected
+                .retain(|row| self.has_scope(row) && self.has_package(row, distribution));
+            if is_filtered && advisory.affected.is_empty() {
                 continue;
             }
             let record = rated(advisory, data);
@@ -127,6 +160,16 @@ impl Search {
         }
         Ok((records, false))
     }
+}
+
+fn scheme(row: &Affected) -> Scheme {
+    kedge_feeds::version_scheme(&row.scope, RangeKind::Ecosystem)
+}
+
+/// Returns true if a row lists a version as affected, or if the version cannot be compared.
+#[must_use]
+pub fn affects(row: &Affected, version: &str) -> bool {
+    kedge_matcher::may_affect(row, scheme(row), version)
 }
 
 fn names(vulnerability: &Vulnerability, id: &str) -> bool {

@@ -115,6 +115,13 @@ fn reference(image: &Image, attempt_index: u32) -> Option<Reference> {
     Some(Reference { registry, repository, tag: None, digest: Some(image.digest) })
 }
 
+/// Storing a result points a tag at the image. A tag that now points to another image must not move
+/// back.
+fn placeholder_tag(image: &Image) -> Option<ImageTag> {
+    let seen = image.tags.first().cloned()?;
+    Some(ImageTag { tag: inventory::untagged(&image.digest), ..seen })
+}
+
 /// A submission that changes nothing but where the tag points.
 fn submission(image: &Image, seen: &ImageTag, force: bool) -> AddImage {
     AddImage {
@@ -261,6 +268,36 @@ impl Reanalysis {
         image: &Image,
         reference: Reference,
     ) -> Result<(), Fault> {
+        let result = self.pull(image, reference).await?;
+        let Some(image) = self.unchanged(candidate)? else { return Ok(()) };
+
+        let seen = self.shared.handle.read(|view| current_tag(view, &image))?;
+        match seen.or_else(|| placeholder_tag(&image).filter(|_| !candidate.is_idle)) {
+            Some(seen) => self.store(&image, &seen, result).await,
+            None => Ok(()),
+        }
+    }
+
+    /// Analyzes an image now, because a document of its result is lost.
+    pub(crate) async fn recreate(&self, image: &Image) -> Result<(), Fault> {
+        let failed = |text: &str| Fault::permanent("analysis_unavailable", 409, text);
+        if !self.shared.options.analyze {
+            return Err(failed(
+                "this node does not analyze images; run 'kedgectl image add --force'",
+            ));
+        }
+
+        let reference = reference(image, 0).ok_or_else(|| failed("the image has no repository"))?;
+        let result = self.pull(image, reference).await?;
+
+        let seen = self.shared.handle.read(|view| current_tag(view, image))?;
+        match seen.or_else(|| placeholder_tag(image)) {
+            Some(seen) => self.store(image, &seen, result).await,
+            None => Ok(()),
+        }
+    }
+
+    async fn pull(&self, image: &Image, reference: Reference) -> Result<AnalysisResult, Fault> {
         let (shared, registry) = (&self.shared, &reference.registry);
         let endpoint =
             credentials::for_repository(shared, &image.account, registry, &reference.repository)
@@ -273,24 +310,11 @@ impl Reanalysis {
         // Pull as attempt 1, so that the analysis fails while the policy is unavailable. It is
         // retried later.
         let pull = tokio::time::timeout(ANALYZE_DEADLINE, self.analyzer.pull(image, reference, 1));
-        let result = pull.await.map_err(|_| {
+        pull.await.map_err(|_| {
             let seconds = ANALYZE_DEADLINE.as_secs();
             let text = format!("the analysis timed out after {seconds} s");
             Fault::transient("deadline", 504, text)
-        })??;
-        let Some(image) = self.unchanged(candidate)? else { return Ok(()) };
-        let seen = match shared.handle.read(|view| current_tag(view, &image))? {
-            Some(seen) => Some(seen),
-            None if candidate.is_idle => None,
-            // The command points a tag at the image. A tag that now points to another image must
-            // not move back.
-            None => (image.tags.first().cloned())
-                .map(|seen| ImageTag { tag: inventory::untagged(&image.digest), ..seen }),
-        };
-        match seen {
-            Some(seen) => self.store(&image, &seen, result).await,
-            None => Ok(()),
-        }
+        })?
     }
 
     /// Replaces the result of an image. `seen` is a tag that pointed to the image when `image` was

@@ -31,6 +31,10 @@ pub struct Dockerfile {
     pub actual: bool,
     /// The `RUN` instructions of a reconstructed Dockerfile, with their history entries.
     pub runs: Vec<(String, String)>,
+    /// The user in the image's configuration.
+    pub user: String,
+    /// The ports in the image's configuration.
+    pub ports: Vec<String>,
 }
 
 /// An image's layers, declared base and build time.
@@ -179,17 +183,26 @@ impl Results {
 
     /// Returns the user's Dockerfile, or one reconstructed from the history.
     pub async fn dockerfile(&self, image: &Image) -> Result<Dockerfile, Fault> {
+        let config = self.config(image).await?;
         if let Some(blob) = image.dockerfile {
             let bytes = self.shared.get_blob(blob).await?;
             let text = String::from_utf8_lossy(&bytes).into_owned();
-            return Ok(Dockerfile { text, actual: true, runs: Vec::new() });
+            return Ok(Dockerfile {
+                text,
+                actual: true,
+                runs: Vec::new(),
+                user: config.user,
+                ports: config.exposed_ports,
+            });
         }
-        let config = self.config(image).await?;
+
         let runs = dockerfile::runs(&config.history);
         Ok(Dockerfile {
             text: dockerfile::guess(&config.history, &config.exposed_ports),
             actual: false,
             runs,
+            user: config.user,
+            ports: config.exposed_ports,
         })
     }
 

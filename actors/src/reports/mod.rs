@@ -81,6 +81,8 @@ pub struct ReportRequest {
     pub containers: Option<Arc<HashMap<Digest, u64>>>,
     /// Running images that were never added. A report on running images has a row for each.
     pub not_added: Vec<NotAdded>,
+    /// Why running images may be missing. A report on running images then fails.
+    pub inventory_gap: Option<String>,
     /// The current assets that the caller may see.
     pub assets: AssetFilter,
     /// Required by the template for a saved view.
@@ -259,6 +261,10 @@ impl Reports {
         let template = check(&request.definition)?;
         let place = self.place().await?;
         let choice = ReportFilters::read(template, &request.definition.filters).map_err(invalid)?;
+        if let Some(gap) = request.inventory_gap.as_ref().filter(|_| choice.running) {
+            return Err(Fault::permanent("document_unreadable", 500, gap));
+        }
+
         let data = self.matcher.dataset().await?;
         let (account, takes) = (request.account.clone(), choice.finding_filter());
         let (now, images_only) = (self.shared.now(), request.assets.images_only);

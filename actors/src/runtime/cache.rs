@@ -183,6 +183,16 @@ impl Cache {
 
     /// Like [`Cache::shrink`], with another limit.
     pub fn shrink_to(&self, bytes_max: u64) -> io::Result<u64> {
+        self.evict(|_| bytes_max)
+    }
+
+    /// Evicts the least recently used entries until `bytes` are freed or the cache is empty.
+    pub(crate) fn free(&self, bytes: u64) -> io::Result<u64> {
+        self.evict(|total| total.saturating_sub(bytes))
+    }
+
+    /// `limit` maps the cache's current size to its maximum size.
+    fn evict(&self, limit: impl FnOnce(u64) -> u64) -> io::Result<u64> {
         let mut files = Vec::new();
         let mut removed = 0;
         for subdir in fs::read_dir(&self.dir)? {
@@ -207,6 +217,7 @@ impl Cache {
             }
         }
         let mut total: u64 = files.iter().map(|(_, bytes, _)| bytes).sum();
+        let bytes_max = limit(total);
         files.sort();
         for (_, bytes, path) in files {
             if total <= bytes_max {

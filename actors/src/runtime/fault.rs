@@ -38,6 +38,12 @@ impl Fault {
     pub fn transient(code: &str, status: u16, message: impl Into<String>) -> Self {
         Self { transient: true, retry_after_s: Some(1), ..Self::permanent(code, status, message) }
     }
+
+    /// Returns true if no node has a readable copy of a document, so that only a repair helps.
+    #[must_use]
+    pub fn is_lost_document(&self) -> bool {
+        self.code == "document_unreadable"
+    }
 }
 
 impl From<StateError> for Fault {
@@ -65,9 +71,9 @@ impl From<DocumentError> for Fault {
             | DocumentError::Stopping => Self::transient("stopping", 503, text),
             DocumentError::Base { source, .. } => Self { message: text, ..Self::from(*source) },
             DocumentError::TooLarge { .. } => Self::permanent("limit", 400, text),
-            DocumentError::Decompress { .. } | DocumentError::Malformed { .. } => {
-                Self::permanent("document_unreadable", 500, text)
-            }
+            DocumentError::Get(GetBlobError::Lost { .. })
+            | DocumentError::Decompress { .. }
+            | DocumentError::Malformed { .. } => Self::permanent("document_unreadable", 500, text),
         }
     }
 }

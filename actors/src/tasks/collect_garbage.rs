@@ -1,6 +1,7 @@
 //! Removes unreferenced blobs and shrinks the cache. Both are local to each node.
 
 use crate::limits::{COLLECT_AGE_MIN, COLLECT_INTERVAL};
+use crate::repairs;
 use crate::runtime::fault::Fault;
 use crate::runtime::periodic::{RunsOn, Task};
 use crate::runtime::shared::{Shared, blocking};
@@ -22,6 +23,9 @@ async fn collect(services: Arc<Services>) -> Result<u64, Fault> {
     let shared = &services.shared;
     keep_generation(shared).await;
     let collected = collect_blobs(shared).await;
+    if let Err(error) = repairs::forget_restored(shared).await {
+        tracing::warn!(%error, "failed to check dropped blobs");
+    }
 
     let cache = shared.cache.clone();
     // Walking the cache directory blocks.

@@ -12,6 +12,7 @@ mod count_findings;
 mod delete_accounts;
 mod expire_waivers;
 mod expiry_reminders;
+mod free_disk;
 mod index_images;
 mod make_backups;
 mod measure_disk;
@@ -49,6 +50,7 @@ const TASKS: &[Task<Services>] = &[
     count_findings::TASK,
     delete_accounts::TASK,
     expire_waivers::TASK,
+    free_disk::TASK,
     index_images::TASK,
     make_backups::TASK,
     measure_disk::TASK,

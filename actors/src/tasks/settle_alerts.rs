@@ -87,8 +87,15 @@ async fn raise(
     let mut ids = Vec::new();
     for alert in doubtful {
         let Some(closed) = &alert.closed else { continue };
-        let now = services.evaluator.reasons(alert.details).await?;
-        if now.adds_to(&*services.evaluator.reasons(closed.details).await?) {
+        let reasons = |details| services.evaluator.reasons(details);
+        let has_new_reasons =
+            match futures::try_join!(reasons(alert.details), reasons(closed.details)) {
+                Ok((now, before)) => now.adds_to(&before),
+                // A new failure must not go unnoticed.
+                Err(error) if error.is_lost_document() => true,
+                Err(error) => return Err(error),
+            };
+        if has_new_reasons {
             ids.push(alert.id());
         }
     }

@@ -170,10 +170,18 @@ impl Watches {
 
     /// Returns the tags that existed before the repository was watched.
     pub(super) async fn existing(&self, watch: &Watch) -> Result<HashSet<String>, Fault> {
-        match watch.existing {
-            Some(blob) => self.names(blob).await,
-            None => Ok(HashSet::new()),
-        }
+        let Some(blob) = watch.existing else { return Ok(HashSet::new()) };
+
+        // Unlike other errors of the cluster, this one is permanent and must show on the watch.
+        self.names(blob).await.map_err(|error| {
+            let text = "the list of excluded tags is lost; run 'kedgectl system repair', or watch \
+                        the repository again";
+            if error.is_lost_document() {
+                Fault::permanent("watch_unreadable", 409, text)
+            } else {
+                error
+            }
+        })
     }
 
     async fn names(&self, blob: Digest) -> Result<HashSet<String>, Fault> {
@@ -239,7 +247,11 @@ impl Watches {
         if chosen.iter().all(|tag| seen.contains_key(tag)) {
             return Ok((Some(first), HashSet::new()));
         }
-        Ok((Some(first), self.names(first).await?))
+        match self.names(first).await {
+            // Reporting an old tag as new is better than missing a new one.
+            Err(error) if error.is_lost_document() => Ok((Some(first), HashSet::new())),
+            names => Ok((Some(first), names?)),
+        }
     }
 
     /// Records the tags that were deleted from the registry.

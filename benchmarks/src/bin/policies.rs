@@ -258,6 +258,8 @@ fn main() -> Result<()> {
             text: "FROM x\nUSER app\n",
             mode: DockerfileMode::Guessed,
             runs: &[],
+            configured_user: Some("app"),
+            configured_ports: &[],
         }),
         size: Some(1 << 30),
         layer_count: Some(10),

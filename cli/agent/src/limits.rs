@@ -59,6 +59,9 @@ pub const UNVERIFIED_REVIEWS_BYTES_MAX: usize = 16 << 20;
 pub const CACHED_KEYS_MAX: usize = 1_000;
 /// Shortest time between two listings of webhook configurations, which any caller can trigger.
 pub const WEBHOOK_LIST_INTERVAL: Duration = Duration::from_millis(500);
+/// How long the token of a replaced webhook configuration is still resolved. API servers reload
+/// their configurations within seconds.
+pub const REPLACED_WEBHOOK_TTL: Duration = Duration::from_secs(600);
 /// Default time for which a cached "allowed" response is repeated, in seconds. It is long enough
 /// for an upgrade or a failover. It also limits how long a changed policy or a moved tag is
 /// ignored.

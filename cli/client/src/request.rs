@@ -57,18 +57,20 @@ impl From<operation::Request> for Request {
             routes::Method::Patch => Method::PATCH,
             routes::Method::Delete => Method::DELETE,
         };
-        // URLs drop the segments `.` and `..`, and nodes ignore a trailing slash. Deleting the event
-        // with such an ID would become a request to delete all events.
-        let is_dots = |segment: &str| matches!(segment, "." | "..");
-        let is_invalid = |value: &&String| {
-            value.is_empty() || is_dots(value) || (route.tail && value.split('/').any(is_dots))
-        };
-        let invalid_name = path.iter().find(is_invalid).cloned();
-        // The last parameter of a `tail` route spans segments, so its slashes must not be escaped.
+        // Nodes ignore a trailing slash. Deleting the event with an empty ID would become a request
+        // to delete all events.
+        let invalid_name = path.iter().find(|value| value.is_empty()).cloned();
+
+        // The last parameter of a `tail` route spans segments. Its slashes are escaped only if a URL
+        // would lose a segment.
+        let is_lost = |segment: &str| matches!(segment, "" | "." | "..");
         if route.tail
-            && let Some(last) = path.pop()
+            && let Some(last) = path.pop_if(|last| !last.split('/').any(is_lost))
         {
             path.extend(last.split('/').map(str::to_owned));
+        }
+        for segment in &mut path {
+            operation::escape_dots(segment);
         }
         let body = body.map(|bytes| (JSON.to_owned(), bytes));
         Self { method, path, query, body, headers: Vec::new(), invalid_name }

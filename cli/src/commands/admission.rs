@@ -1,8 +1,10 @@
 //! `kedgectl admission`: manages Kubernetes admission webhooks.
 //!
 //! A webhook is an ordered list of rules that the nodes store. `rule` edits the list, and
-//! `manifest` prints the configuration that makes Kubernetes call the webhook.
+//! `manifest` prints the configuration that makes Kubernetes call the webhook. Both report their
+//! effect with `changes`.
 
+mod changes;
 mod manifest;
 mod rule;
 
@@ -13,15 +15,21 @@ use crate::text;
 use clap::{Args, Subcommand, ValueEnum};
 use kedge_api::kedge::admission::{
     AdmissionRule, AdmissionRules, AdmissionWebhook, DeleteAdmissionWebhook, GetAdmissionWebhook,
-    ListAdmissionWebhooks, PutAdmissionWebhook, PutWebhookQuery,
+    KeyRotation, ListAdmissionWebhooks, ManifestOptions, PutAdmissionWebhook, PutWebhookQuery,
+    RotateAdmissionKey,
 };
-use kedge_client::Client;
+use kedge_client::{Client, Error};
 use manifest::ManifestArgs;
 use rule::{RuleArgs, RuleCommand};
+use std::time::Duration;
 
 const NOTES: &str = "\
 The first rule that matches an image applies. To review admission decisions, run
 'kedgectl event list' or open the console.";
+
+const RENEW_NOTES: &str = "\
+Without --keep-old-key, all earlier URLs stop working at once, and Kubernetes cannot call the
+webhook until you apply the output.";
 
 /// Admission response
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -56,12 +64,13 @@ pub(crate) enum AdmissionCommand {
     List(ListOutput),
     /// Show a webhook's rules in evaluation order
     Get(GetArgs),
-    /// Add or delete a rule
+    /// Add, change or delete a rule
     #[command(subcommand)]
     Rule(RuleCommand),
     /// Set the action for images that match no rule
     Unmatched(UnmatchedArgs),
-    /// Rotate a webhook's key and print the new manifest; the old URL stops working
+    /// Rotate a webhook's key and print the new manifest; omitted options are unchanged
+    #[command(after_help = RENEW_NOTES)]
     Renew(RenewArgs),
     /// Delete a webhook; its URL stops working
     Delete(NameArgs),
@@ -100,6 +109,9 @@ pub(crate) struct UnmatchedArgs {
 pub(crate) struct RenewArgs {
     /// Webhook name
     webhook: String,
+    /// Accept the current key for this long, such as 1h, so that no request fails in the meantime
+    #[arg(long, value_name = "DURATION", value_parser = text::duration)]
+    keep_old_key: Option<Duration>,
     #[command(flatten)]
     manifest: ManifestArgs,
 }
@@ -137,6 +149,13 @@ pub(crate) async fn run(session: &Session, command: AdmissionCommand) -> Result<
         AdmissionCommand::Get(args) => {
             let found = get(&client, &args.webhook).await?;
             session.ui.note(&format!("action when no rule matches: {}", found.unmatched));
+            if let Some(options) = &found.registration {
+                session.ui.note(&format!(
+                    "registration: {}",
+                    changes::list(&manifest::settings(options))
+                ));
+            }
+            report_old_keys(session, &found);
             args.output.list(session.out, "AdmissionRuleList", &found.rules, &rule::columns())?;
         }
         AdmissionCommand::Rule(command) => rule::run(session, &client, command).await?,
@@ -145,11 +164,7 @@ pub(crate) async fn run(session: &Session, command: AdmissionCommand) -> Result<
             store(&client, &args.webhook, known.rules, args.answer.word(), false).await?;
             session.ui.note(&format!("action when no rule matches: {}", args.answer.word()));
         }
-        AdmissionCommand::Renew(args) => {
-            let known = get(&client, &args.webhook).await?;
-            let made = store(&client, &args.webhook, known.rules, known.unmatched, true).await?;
-            manifest::print(session, &client, &made, &args.manifest)?;
-        }
+        AdmissionCommand::Renew(args) => renew(session, &client, args).await?,
         AdmissionCommand::Delete(args) => {
             let question = format!("delete admission webhook {}?", args.webhook);
             session.confirm(&question)?;
@@ -162,17 +177,66 @@ pub(crate) async fn run(session: &Session, command: AdmissionCommand) -> Result<
 
 async fn create(session: &Session, client: &Client, args: CreateArgs) -> Result<(), Failure> {
     let CreateArgs { webhook, rule, unmatched, manifest } = args;
-    manifest.check()?;
-    if get(client, &webhook).await.is_ok() {
-        let text = format!(
-            "admission webhook {webhook} already exists; change it with 'kedgectl admission \
-                 rule' or 'kedgectl admission renew'"
-        );
-        return Err(Failure::usage(text));
-    }
     let rules = vec![rule.read("default".to_owned())];
+    let options = manifest.apply(ManifestOptions::new(client.node()))?.for_rules(&rules);
+
+    // Only a missing webhook may be written, because the request would replace an existing one.
+    match client.call(GetAdmissionWebhook { webhook: webhook.clone() }).await {
+        Err(Error::Refused(refusal)) if refusal.status == 404 => {}
+        Err(error) => return Err(error.into()),
+        Ok(_) => {
+            return Err(Failure::usage(format!(
+                "admission webhook {webhook} already exists; change it with 'kedgectl admission \
+                 rule' or 'kedgectl admission renew'"
+            )));
+        }
+    }
+
     let made = store(client, &webhook, rules, unmatched.word(), false).await?;
-    manifest::print(session, client, &made, &manifest)
+    manifest::print(session, client, &made, options).await
+}
+
+async fn renew(session: &Session, client: &Client, args: RenewArgs) -> Result<(), Failure> {
+    let RenewArgs { webhook, keep_old_key, manifest } = args;
+    let known = get(client, &webhook).await?;
+    let before = ManifestOptions::of(&known, client.node());
+    let options = manifest.apply(before.clone())?.for_rules(&known.rules);
+    if known.registration.is_some() {
+        manifest::check_change(session, &before, &options)?;
+    }
+
+    let made = match keep_old_key {
+        Some(duration) => {
+            let keep_old_key_seconds = u32::try_from(duration.as_secs()).unwrap_or(u32::MAX);
+            let body = KeyRotation { keep_old_key_seconds };
+            client.call(RotateAdmissionKey { webhook, body }).await?
+        }
+        None => store(client, &webhook, known.rules, known.unmatched, true).await?,
+    };
+
+    let settings = manifest::settings(&options);
+    if known.registration.is_some() {
+        changes::report(session, &manifest::settings(&before), &settings);
+    } else {
+        session.ui.warn(&format!(
+            "the webhook has no stored options; check these before you apply the output: {}",
+            changes::list(&settings)
+        ));
+    }
+    if made.old_keys_expire_at.is_empty() {
+        session.ui.note("the old key is revoked; apply the output now");
+    }
+    report_old_keys(session, &made);
+    manifest::print(session, client, &made, options).await
+}
+
+fn report_old_keys(session: &Session, webhook: &AdmissionWebhook) {
+    let Some((last, earlier)) = webhook.old_keys_expire_at.split_last() else { return };
+
+    session.ui.note(&format!("the previous key is accepted until {last}"));
+    for end in earlier.iter().rev() {
+        session.ui.note(&format!("the key before it is accepted until {end}"));
+    }
 }
 
 fn columns() -> [Column<AdmissionWebhook>; 4] {

@@ -15,7 +15,7 @@ use crate::text;
 use clap::{Args, Subcommand};
 use kedge_api::anchore::feeds::{FailedDriver, GetSystemFeeds};
 use kedge_api::kedge::feeds::{
-    ExportFeeds, FeedGeneration, ImportFeeds, SyncDriversQuery, SyncFeedDrivers,
+    ExportFeeds, FeedGeneration, ImportFeeds, ImportFeedsQuery, SyncDriversQuery, SyncFeedDrivers,
 };
 use kedge_artifact::time::Timestamp;
 use kedge_client::Request;
@@ -47,7 +47,7 @@ pub(crate) enum FeedCommand {
     /// Sync feeds now and wait for the result
     Sync(SyncArgs),
     /// Import a generation from a file
-    Import(FileArgs),
+    Import(ImportArgs),
     /// Export the active generation to a file, optionally signed
     Export(ExportArgs),
 }
@@ -69,9 +69,12 @@ pub(crate) struct SyncArgs {
 }
 
 #[derive(Debug, Args)]
-pub(crate) struct FileArgs {
+pub(crate) struct ImportArgs {
     /// File to import
     file: PathBuf,
+    /// Import the file even if it is older than the active generation
+    #[arg(long)]
+    force: bool,
 }
 
 #[derive(Debug, Args)]
@@ -81,10 +84,10 @@ pub(crate) struct ExportArgs {
     /// Ed25519 signing key (PEM), as created by 'openssl genpkey -algorithm ed25519'
     #[arg(long, value_name = "FILE")]
     key: Option<PathBuf>,
-    /// Export only the changes since the generation in this file; that generation must be active on
-    /// the importing node
+    /// Export only the changes since this earlier export, which must be active on the importing node;
+    /// repeat it for a full export and its changes, oldest first
     #[arg(long, value_name = "FILE", requires = "key")]
-    since: Option<PathBuf>,
+    since: Vec<PathBuf>,
 }
 
 #[derive(Serialize)]
@@ -123,7 +126,7 @@ pub(crate) async fn run(session: &Session, command: FeedCommand) -> Result<Exit,
             }
             stage.done("Synced feeds", &answer.message);
         }
-        FeedCommand::Import(args) => import(session, &args.file).await?,
+        FeedCommand::Import(args) => import(session, &args).await?,
         FeedCommand::Export(args) => export(session, &args).await?,
     }
     Ok(Exit::Ok)
@@ -169,10 +172,11 @@ fn synced(time: Option<Timestamp>) -> Cell {
     time.map_or_else(|| Cell::toned("never", Tone::Warn), |time| text::age(time).into())
 }
 
-async fn import(session: &Session, path: &Path) -> Result<(), Failure> {
+async fn import(session: &Session, args: &ImportArgs) -> Result<(), Failure> {
+    let path = args.file.as_path();
     let file = tokio::fs::File::open(path).await.map_err(|error| Failure::file(path, &error))?;
     let stage = session.ui.stage(&format!("Uploading {}", path.display()));
-    let operation = ImportFeeds { query: Default::default() };
+    let operation = ImportFeeds { query: ImportFeedsQuery { force: args.force.then_some(true) } };
     let generation =
         session.client()?.upload(operation, "application/octet-stream", file.into()).await?;
     stage.done("Imported", &headline(&generation));
@@ -203,7 +207,8 @@ async fn export(session: &Session, args: &ExportArgs) -> Result<(), Failure> {
         .map_err(|error| Failure::error(format!("the downloaded data is invalid: {error}")))?;
     let done = match key {
         Some(key) => {
-            sign(fresh.path(), args.since.as_deref(), &key, path)?;
+            let dataset = kedge_fetch::open_file(fresh.path()).map_err(Failure::error)?;
+            sign(session, &dataset, &args.since, &key, path)?;
             format!("{}, signed with {}", path.display(), key.public().id())
         }
         None => {
@@ -221,17 +226,31 @@ pub(crate) fn signing_key(path: &Path) -> Result<SigningKey, Failure> {
         .map_err(|error| Failure::usage(format!("{}: {error}", path.display())))
 }
 
-fn sign(
-    generation: &Path,
-    since: Option<&Path>,
+/// Writes a signed bundle, with only the changes if `since` names earlier exports.
+pub(crate) fn sign(
+    session: &Session,
+    dataset: &kedge_feeds::dataset::Dataset,
+    since: &[PathBuf],
     key: &SigningKey,
     path: &Path,
 ) -> Result<(), Failure> {
-    let open = |path: &Path| {
-        kedge_fetch::open_file(path)
-            .map_err(|error| Failure::error(format!("{}: {error}", path.display())))
-    };
-    let base = since.map(open).transpose()?;
-    bundle::write(&open(generation)?, base.as_ref(), key, path).map_err(Failure::error)?;
+    let mut base = None;
+    for export in since {
+        let opened = bundle::open_export(export, &key.public(), base.as_ref(), path);
+        base = Some(opened.map_err(|error| {
+            let place = export.display();
+            if matches!(error, bundle::BundleError::Base { .. }) {
+                let hint = "pass --since for the last full export and each later one, oldest first";
+                return Failure::error(format!("--since {place} builds on another export"))
+                    .hint(hint);
+            }
+            Failure::error(format!("--since {place}: {error}"))
+        })?);
+    }
+
+    let written = bundle::write(dataset, base.as_ref(), key, path).map_err(Failure::error)?;
+    for feed in written.left_out {
+        session.ui.note(&format!("feed {} is omitted: {}", feed.name, feed.reason));
+    }
     Ok(())
 }

@@ -12,12 +12,16 @@ use kedge_api::anchore::accounts::{AccountCreationRequest, CreateAccount, GetAcc
 use kedge_api::anchore::integrations::{
     DeleteIntegration, DeleteIntegrationQuery, GetIntegrationById,
 };
-use kedge_api::anchore::roles::{AddRoleUser, DeleteMemberQuery, DeleteRoleUser, RoleMember};
+use kedge_api::anchore::roles::{
+    AddRoleUser, DeleteMemberQuery, DeleteRoleUser, GetRole, RoleMember,
+};
 use kedge_api::anchore::users::{
     CreateUser, CredentialKind, DeleteCredentialQuery, DeleteUser, DeleteUserCredential,
     GetAccountUser, Secret, UserCreationRequest,
 };
 use kedge_api::kedge::keys::{CreateKey, Key, KeyRequest};
+use kedge_api::kedge::roles::{PutRole, RoleRequest};
+use kedge_api::kedge::users::{CreateUserWithRole, NewUserRequest};
 use kedge_client::{Client, Error};
 
 /// Policy selectors for Anchore's admission controller. The selector matches every image, because
@@ -27,6 +31,19 @@ const SELECTORS: &str = concat!(
     r#"[{"Selector": {"ResourceType": "image", "SelectorValueRegex": ".*"}, "#,
     r#""Mode": "policy", "PolicyReference": {"Username": "_api_key"}}]"#
 );
+
+/// The custom role of Harbor's user.
+const HARBOR_ROLE: &str = "harbor-scanner";
+/// Only Anchore's adapter needs the last two.
+const HARBOR_PERMISSIONS: [&str; 7] = [
+    "createImage",
+    "createRegistry",
+    "getImage",
+    "getImageEvaluation",
+    "listImages",
+    "listFeeds",
+    "updateRegistry",
+];
 
 /// Set up credentials for CI, Harbor and inventory agents
 #[derive(Debug, Subcommand)]
@@ -75,10 +92,12 @@ impl Kind {
         }
     }
 
-    const fn role(self) -> &'static str {
+    /// Returns the built-in role that limits the API key.
+    const fn scope(self) -> &'static str {
         match self {
             Self::Ci | Self::Kubernetes | Self::Ecs => "image-analyzer",
-            // Harbor needs the broader role because it sends registry credentials with each image.
+            // No narrower built-in role may supply registry credentials, so the user has a custom
+            // role.
             Self::Harbor => "read-write",
         }
     }
@@ -177,13 +196,21 @@ pub(crate) async fn create(
     };
     let account = args.account.or_else(|| args.name.clone()).unwrap_or_else(|| usual.clone());
     ensure_account(session, client, &account).await?;
+    let role = match args.kind {
+        Kind::Harbor => harbor_role(session, client).await?,
+        Kind::Ci | Kind::Kubernetes | Kind::Ecs => args.kind.scope(),
+    };
+    // An ordinary user of the admin account has every permission in the key's scope.
+    let is_limited = account == ADMIN_ACCOUNT && role != args.kind.scope();
+    let user = NewUser { account: &account, limited_to: is_limited.then_some(role) };
     let name = match args.name {
         Some(name) => {
-            create_user(client, &account, &name).await?;
+            user.create(client, &name).await?;
             name
         }
-        None => create_numbered_user(client, &account, &usual).await?,
+        None => create_numbered_user(client, user, &usual).await?,
     };
+
     // Set `account_only` only for the admin account. A user of any other account has no role
     // outside that account, and older nodes reject the field.
     let account_only = account == ADMIN_ACCOUNT;
@@ -191,14 +218,16 @@ pub(crate) async fn create(
         name: "integration".to_owned(),
         expires_at,
         description: Some("made by kedgectl integration create".to_owned()),
-        scope: Some(args.kind.role().to_owned()),
+        scope: Some(args.kind.scope().to_owned()),
         account_only,
         username: Some(name.clone()),
         account: Some(account.clone()),
     };
     let set_up = async {
         delete_password(client, &account, &name).await?;
-        set_role(client, &account, &name, args.kind.role()).await?;
+        if !is_limited {
+            set_role(client, &account, &name, role).await?;
+        }
         create_key(client, body).await
     };
     let key = set_up.await;
@@ -210,13 +239,37 @@ pub(crate) async fn create(
     }
     let key = key?;
     session.ui.note(&format!(
-        "user {name} has the role {} in {account}; the key expires at {} and cannot be shown \
+        "user {name} has the role {role} in {account}; the key expires at {} and cannot be shown \
          again",
-        args.kind.role(),
         key.expires_at
     ));
     let key = key.value.unwrap_or_else(|| Secret::new(String::new()));
     Ok(IntegrationCredentials { account, key })
+}
+
+/// Creates the role for Harbor's user if it is missing, and returns its name.
+async fn harbor_role(session: &Session, client: &Client) -> Result<&'static str, Failure> {
+    match client.send(GetRole { role_name: HARBOR_ROLE.to_owned() }).await {
+        Ok(_) => return Ok(HARBOR_ROLE),
+        Err(Error::Refused(refusal)) if refusal.status == 404 => {}
+        Err(error) => return Err(error.into()),
+    }
+
+    let body = RoleRequest {
+        description: "Scan images for Harbor".to_owned(),
+        permissions: HARBOR_PERMISSIONS.map(str::to_owned).into(),
+    };
+    match client.send(PutRole { role_name: HARBOR_ROLE.to_owned(), body }).await {
+        Ok(_) => Ok(HARBOR_ROLE),
+        Err(Error::Refused(refusal)) if refusal.status == 403 => {
+            session.ui.warn(&format!(
+                "only an administrator can create the role {HARBOR_ROLE}, so this key can also \
+                 change policies; ask an administrator to run this command instead"
+            ));
+            Ok(Kind::Harbor.scope())
+        }
+        Err(error) => Err(error.into()),
+    }
 }
 
 async fn create_key(client: &Client, body: KeyRequest) -> Result<Key, Failure> {
@@ -254,9 +307,10 @@ async fn ensure_account(session: &Session, client: &Client, name: &str) -> Resul
 /// cluster or pipeline gets its own user, and a key is never created for an existing user.
 async fn create_numbered_user(
     client: &Client,
-    account: &str,
+    user: NewUser<'_>,
     usual: &str,
 ) -> Result<String, Failure> {
+    let account = user.account;
     for number in 1..=INTEGRATION_USERS_MAX {
         let name = if number == 1 { usual.to_owned() } else { format!("{usual}-{number}") };
         let operation = GetAccountUser { account_name: account.to_owned(), username: name.clone() };
@@ -266,7 +320,7 @@ async fn create_numbered_user(
             Err(Error::Refused(refusal)) if refusal.status == 404 => {}
             Err(error) => return Err(error.into()),
         }
-        let created = create_user(client, account, &name).await;
+        let created = user.create(client, &name).await;
         match created {
             Ok(()) => return Ok(name),
             // The name is taken in another account, or was taken concurrently.
@@ -279,16 +333,30 @@ async fn create_numbered_user(
     Err(Failure::error(what).hint("delete the users that are no longer needed"))
 }
 
-/// Creates a user with a random password that is discarded.
-async fn create_user(client: &Client, account: &str, name: &str) -> Result<(), Error> {
-    let body = UserCreationRequest {
-        username: name.to_owned(),
-        password: Some(Secret::new(kedge_client::fresh_key()?)),
-        user_type: None,
-        idp_name: None,
-    };
-    client.call(CreateUser { account_name: account.to_owned(), body }).await?;
-    Ok(())
+#[derive(Clone, Copy)]
+struct NewUser<'a> {
+    account: &'a str,
+    /// The only role of a user of the admin account who is not an administrator.
+    limited_to: Option<&'a str>,
+}
+
+impl NewUser<'_> {
+    /// Creates the user with a random password that is discarded.
+    async fn create(self, client: &Client, name: &str) -> Result<(), Error> {
+        let account_name = self.account.to_owned();
+        let username = name.to_owned();
+        let password = Some(Secret::new(kedge_client::fresh_key()?));
+
+        if let Some(role) = self.limited_to {
+            let role = Some(role.to_owned());
+            let body = NewUserRequest { username, password, idp_name: None, role };
+            client.call(CreateUserWithRole { account_name, body }).await?;
+        } else {
+            let body = UserCreationRequest { username, password, user_type: None, idp_name: None };
+            client.call(CreateUser { account_name, body }).await?;
+        }
+        Ok(())
+    }
 }
 
 /// Disables password login for the user.

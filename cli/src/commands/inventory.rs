@@ -121,6 +121,7 @@ pub(crate) async fn run(session: &Session, command: InventoryCommand) -> Result<
                 history: args.history.then_some(true),
             };
             let list = client.call(ListRunningImages { query }).await?;
+            list.warnings.iter().for_each(|warning| session.ui.warn(warning));
             args.output.list(session.out, "RunningImageList", &list.images, &images())?;
         }
         InventoryCommand::Agents(output) => list_agents(session, &output).await?,

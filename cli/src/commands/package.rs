@@ -124,8 +124,8 @@ pub(crate) fn report_index_coverage(session: &Session, LookedAt { indexed, image
         let share = indexed * 100 / images;
         let all = text::count(usize::try_from(images).unwrap_or(usize::MAX), "image");
         session.ui.note(&format!(
-            "{share} % of images searched ({indexed} of {all}); the node is still indexing the \
-             other images, so try again later"
+            "{share} % of images searched ({indexed} of {all}); the others are not indexed yet or \
+             unreadable, so try again later or run 'kedgectl doctor'"
         ));
     }
 }

@@ -256,13 +256,15 @@ async fn update(session: &Session, args: UpdateArgs) -> Result<(), Failure> {
     let missing = || Failure::usage(format!("{} has no 'id'; pass the policy ID", file.display()));
     let id = args.id.as_deref().or(fields["id"].as_str()).ok_or_else(missing)?;
 
-    let stored = get(session, id).await?;
     if let Some(mark) = fields["last_updated"].as_f64().filter(|_| !args.force) {
-        let stored = stored.policy.and_then(|it| it.last_updated);
+        let stored = get(session, id).await?.policy.and_then(|it| it.last_updated);
         origin::check(session, id, &document, mark, stored).await?;
     }
 
-    let active = stored.active;
+    // Omit the stored document, so that a lost one can be replaced.
+    let query = PolicyDetailQuery { detail: Some(false) };
+    let active =
+        session.client()?.call(GetPolicy { policy_id: id.to_owned(), query }).await?.active;
     print_warnings(session, &document).await;
     show(session, &args.output, &replace(session, id, active, Some(document)).await?)
 }

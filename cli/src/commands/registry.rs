@@ -38,7 +38,9 @@ pub(crate) enum RegistryCommand {
     List(ListOutput),
     /// Show a registry
     Get(GetArgs),
-    /// Replace a registry's settings
+    /// Change a registry's settings; omitted settings are unchanged
+    Set(RegistryArgs),
+    /// Like set, but reset the name and TLS verification if they are omitted
     Update(RegistryArgs),
     /// Import the Docker or Podman credentials on this machine
     Import(import::ImportArgs),
@@ -115,8 +117,13 @@ pub(crate) struct DeleteArgs {
 
 pub(crate) async fn run(session: &Session, command: RegistryCommand) -> Result<Exit, Failure> {
     match command {
-        RegistryCommand::Add(args) => store(session, args, false).await?,
-        RegistryCommand::Update(args) => store(session, args, true).await?,
+        RegistryCommand::Add(args) => store(session, args, Write::Add).await?,
+        RegistryCommand::Set(args) => store(session, args, Write::Change).await?,
+        // An update by AnchoreCTL keeps the settings that it does not name.
+        RegistryCommand::Update(args) if crate::anchorectl::is_invoked() => {
+            store(session, args, Write::Change).await?;
+        }
+        RegistryCommand::Update(args) => store(session, args, Write::Replace).await?,
         RegistryCommand::List(output) => {
             let rows = session.client()?.call(ListRegistries {}).await?;
             show(session, &output, rows)?;
@@ -181,9 +188,17 @@ async fn test(session: &Session, args: TestArgs) -> Result<(), Failure> {
     }
 }
 
-async fn store(session: &Session, args: RegistryArgs, is_known: bool) -> Result<(), Failure> {
-    // An update by AnchoreCTL keeps the settings that it does not name.
-    let is_partial = is_known && crate::anchorectl::is_invoked();
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Write {
+    Add,
+    Replace,
+    Change,
+}
+
+async fn store(session: &Session, args: RegistryArgs, write: Write) -> Result<(), Failure> {
+    let is_known = write != Write::Add;
+    let is_partial = write == Write::Change;
+
     let password = match &args.username {
         Some(username) if !args.password_stdin && IDENTITIES.contains(&username.as_str()) => {
             // `awsauto` is both the username and the password; the other identities have no
@@ -199,7 +214,10 @@ async fn store(session: &Session, args: RegistryArgs, is_known: bool) -> Result<
         None if args.password_stdin => {
             return Err(Failure::usage("--password-stdin requires --username"));
         }
-        None => crate::environment::first(&PASSWORDS).filter(|_| is_partial).map(Secret::new),
+        None if is_partial && crate::anchorectl::is_invoked() => {
+            crate::environment::first(&PASSWORDS).map(Secret::new)
+        }
+        None => None,
     };
     let body = RegistryConfigurationRequest {
         registry: Some(args.registry.clone()),

@@ -54,9 +54,9 @@ pub(crate) struct CreateArgs {
     /// Comma-separated permissions (see 'kedgectl role get full-control')
     #[arg(long, required = true, value_name = "PERMISSION", value_delimiter = ',')]
     allow: Vec<String>,
-    /// Role description
-    #[arg(long, value_name = "TEXT", default_value = "")]
-    description: String,
+    /// Role description (default: unchanged)
+    #[arg(long, value_name = "TEXT")]
+    description: Option<String>,
     #[command(flatten)]
     output: ListOutput,
 }
@@ -193,7 +193,15 @@ pub(crate) async fn account(
 }
 
 async fn create(session: &Session, client: &Client, args: CreateArgs) -> Result<(), Failure> {
-    let body = RoleRequest { description: args.description, permissions: args.allow };
+    let description = match args.description {
+        Some(description) => description,
+        None => {
+            let known = client.call(GetRole { role_name: args.role.clone() }).await;
+            known.map(|role| role.description).unwrap_or_default()
+        }
+    };
+
+    let body = RoleRequest { description, permissions: args.allow };
     let role = client.call(PutRole { role_name: args.role, body }).await?;
     let facts = vec![
         ("role", role.name.as_str().into()),

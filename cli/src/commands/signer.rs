@@ -153,6 +153,12 @@ async fn add(session: &Session, AddArgs { name, flags, output }: AddArgs) -> Res
         );
         return Err(Failure::usage(what).hint(hint));
     }
+    if known.as_ref().is_some_and(|known| known.require_log) && !flags.require_log {
+        session.ui.warn(&format!(
+            "signer {name} will no longer require a transparency log entry; pass --require-log to \
+             keep the requirement"
+        ));
+    }
     if known.is_some_and(|known| attestation::Signer::try_from(known).as_ref() != Ok(&signer)) {
         session.confirm(&format!("replace signer {name} and verify its signatures again?"))?;
     }

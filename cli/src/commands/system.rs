@@ -2,11 +2,12 @@
 //!
 //! `backup`, `verify` and `restore` work with encrypted backup files and share `passphrase`.
 //! `backups` covers the scheduled backups that nodes create, and `support` covers support bundles
-//! and log levels.
+//! and log levels. `repair` replaces lost documents.
 
 mod backup;
 mod backups;
 mod passphrase;
+mod repair;
 mod restore;
 mod smoke_tests;
 mod support;
@@ -41,6 +42,7 @@ pub(crate) enum SystemCommand {
     Backup(backup::BackupArgs),
     Verify(verify::VerifyArgs),
     Restore(restore::RestoreArgs),
+    Repair(repair::RepairArgs),
     #[command(subcommand)]
     Backups(backups::BackupsCommand),
     SupportBundle(support::BundleArgs),
@@ -64,6 +66,7 @@ pub(crate) async fn run(session: &Session, command: SystemCommand) -> Result<Exi
         SystemCommand::Backup(args) => backup::run(session, args).await?,
         SystemCommand::Verify(args) => verify::run(session, args).await?,
         SystemCommand::Restore(args) => restore::run(session, args).await?,
+        SystemCommand::Repair(args) => repair::run(session, args).await?,
         SystemCommand::Backups(command) => backups::run(session, command).await?,
         SystemCommand::SupportBundle(args) => support::bundle(session, args).await?,
         SystemCommand::Logging(args) => support::logging(session, args).await?,

@@ -2,6 +2,7 @@
 
 use crate::limits::CELL_CHARS_MAX;
 use comfy_table::{Attribute, Color, ColumnConstraint, ContentArrangement, Row, Width, presets};
+use kedge_api::kedge::fix_plan::escape_markdown;
 use kedge_artifact::advisory::SeverityRank;
 
 /// The meaning of a color. The text always conveys the same information.
@@ -69,7 +70,7 @@ pub(crate) fn plain(text: &str) -> String {
 }
 
 /// Returns true for Unicode bidirectional control characters.
-fn is_direction(c: char) -> bool {
+pub(crate) fn is_direction(c: char) -> bool {
     matches!(c, '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
@@ -274,13 +275,7 @@ impl Table {
     /// A table in Markdown.
     pub(crate) fn markdown(&self) -> String {
         let line = |cells: Vec<String>| format!("| {} |\n", cells.join(" | "));
-        let escaped = |text: &str| {
-            plain(text)
-                .replace('\\', "\\\\")
-                .replace('|', "\\|")
-                .replace('<', "&lt;")
-                .replace('`', "\\`")
-        };
+        let escaped = |text: &str| escape_markdown(&plain(text));
         let mut text = line(self.header.iter().map(|name| escaped(name)).collect());
         text.push_str(&line(self.header.iter().map(|_| "---".to_owned()).collect()));
         for row in &self.rows {

@@ -62,6 +62,7 @@ fn an_integration_prints_what_to_set_where() {
         ("POST /v2/accounts", 200, account.to_string()),
         ("DELETE /v2/", 204, String::new()),
         ("POST /v2/rbac-manager", 200, json!({"username": "harbor"}).to_string()),
+        ("PUT /kedge/v1/roles/harbor-scanner", 200, "{}".to_owned()),
         key(),
     ]);
     let run = home(&stub).ok(&["integration", "create", "harbor"]);
@@ -72,6 +73,8 @@ fn an_integration_prints_what_to_set_where() {
     let taken =
         "DELETE /v2/rbac-manager/roles/full-control/members?domain_name=harbor&username=harbor";
     assert!(lines.iter().any(|line| line == taken), "{lines:?}");
+    let granted = "POST /v2/rbac-manager/roles/harbor-scanner/members";
+    assert!(lines.iter().any(|line| line == granted), "{lines:?}");
     let ecs = home(&stub).ok(&["integration", "create", "ecs", "--in", "harbor"]).stdout;
     assert!(ecs.contains("  account: \"harbor\"\n  user: _api_key\n"), "{ecs}");
     assert!(ecs.starts_with("# ~/.anchore-ecs-inventory.yaml "), "where it looks: {ecs}");
@@ -295,7 +298,7 @@ fn a_custom_role_is_created_from_permissions() {
     let role = json!({"name": "releaser", "description": "", "permissions": ["getImage"]});
     let stub = Stub::new(vec![("PUT /kedge/v1/roles/releaser", 200, role.to_string())]);
     home(&stub).ok(&["role", "create", "releaser", "--allow", "getImage,createImage"]);
-    let sent: Value = serde_json::from_str(&stub.requests()[0].body).unwrap();
+    let sent: Value = serde_json::from_str(&stub.requests().last().unwrap().body).unwrap();
     assert_eq!(sent["permissions"], json!(["getImage", "createImage"]));
 }
 

@@ -540,3 +540,18 @@ fn a_lock_file_is_scanned_by_its_path() {
     let sbom = home.ok(&["sbom", "generate", "package-lock.json", "-o", "cyclonedx-json"]).stdout;
     assert!(sbom.contains("pkg:npm/ms@2.1.3"), "{sbom}");
 }
+
+#[test]
+fn file_names_stay_text_in_markdown() {
+    let home = Home::with_database();
+    let directory = home.path("app/<img src=x>[click](javascript:x)");
+    fs::create_dir_all(&directory).unwrap();
+    fs::write(directory.join("requirements.txt"), "django==3.1\n").unwrap();
+    fs::write(directory.join("package-lock.json"), "{").unwrap();
+
+    let markdown = home.run(&["scan", "dir:app", "--offline", "-o", "markdown"]).stdout;
+    assert!(markdown.contains("img src"), "{markdown}");
+    for markup in [" <img", "/<img", "[click]("] {
+        assert!(!markdown.contains(markup), "{markdown}");
+    }
+}

@@ -3,6 +3,7 @@
 
 #![allow(clippy::unwrap_used, reason = "helpers of tests may panic like tests")]
 mod access;
+mod admission;
 mod audit;
 mod backup;
 mod cluster;

@@ -481,6 +481,42 @@ fn a_signed_export_holds_what_was_signed() {
 }
 
 #[test]
+fn changes_are_exported_since_a_chain_of_signed_exports() {
+    let home = Home::with_database();
+    let (key, pem) = SigningKey::generate().unwrap();
+    std::fs::write(home.path("ours.pem"), pem.as_bytes()).unwrap();
+    std::fs::write(home.path("ours.pub"), key.public().to_pem()).unwrap();
+
+    let mut since = Vec::new();
+    for (file, package) in [("full", "flask"), ("first", "jinja2"), ("second", "requests")] {
+        crate::fixtures::advisory(
+            &home.path("mirror"),
+            &format!("PYSEC-2030-{}", since.len() + 2),
+            package,
+        );
+        home.ok(&["db", "update", "--mirror", "mirror"]);
+        home.ok(&[&["db", "export", file, "--key", "ours.pem"], &since[..]].concat());
+        since.extend(["--since", file]);
+
+        home.ok(&["db", "import", file, "--keys", "ours.pub", "--db-dir", "inside"]);
+        home.ok(&["db", "search", "--pkg", package, "--db-dir", "inside"]);
+    }
+
+    let run = home.run(&["db", "export", "third", "--key", "ours.pem", "--since", "second"]);
+    assert!(run.code == 1 && run.stderr.contains("oldest first"), "{run:?}");
+}
+
+#[test]
+fn a_feed_import_can_be_forced() {
+    let stub = Stub::new(Vec::new());
+    let home = home(&stub);
+    std::fs::write(home.path("old.bundle"), "").unwrap();
+
+    home.run(&["feed", "import", "old.bundle", "--force"]);
+    assert!(stub.requests()[0].line.ends_with("?force=true"), "{:?}", stub.requests());
+}
+
+#[test]
 fn outdated_analyses_stale_feeds_and_accepted_findings_are_reported() {
     let mut outdated = image("analyzed");
     outdated["kedge_analysis_outdated"] = true.into();
@@ -519,11 +555,17 @@ fn a_node_that_cannot_list_accepted_findings_is_still_searched() {
 #[test]
 fn an_id_that_would_select_another_route_is_not_sent() {
     let stub = Stub::new(vec![("DELETE /v2/events", 200, "[]".to_owned())]);
-    for id in ["", ".", ".."] {
-        let run = home(&stub).run(&["event", "delete", id, "--yes"]);
-        assert!(run.code == 1 && run.stderr.contains("is not a valid name or ID"), "{run:?}");
-    }
+    let run = home(&stub).run(&["event", "delete", "", "--yes"]);
+    assert!(run.code == 1 && run.stderr.contains("is not a valid name or ID"), "{run:?}");
     assert!(stub.requests().is_empty());
+
+    for (kind, name, line) in [
+        ("event", "..", "DELETE /v2/events/%00.."),
+        ("registry", "h.io/", "DELETE /v2/registries/h.io%2F"),
+    ] {
+        home(&stub).run(&[kind, "delete", name, "--yes"]);
+        assert_eq!(stub.requests().last().unwrap().line, line);
+    }
 }
 
 #[test]

@@ -50,7 +50,8 @@ impl FetchError {
     fn into_public(self, digest: BlobDigest) -> GetBlobError {
         match self {
             Self::Local(error) => error.into(),
-            Self::Unavailable { reason, is_lost: _ } => {
+            Self::Unavailable { is_lost: true, .. } => GetBlobError::Lost { digest },
+            Self::Unavailable { reason, is_lost: false } => {
                 GetBlobError::Unavailable { digest, reason }
             }
             Self::Stopped => Stopped.into(),

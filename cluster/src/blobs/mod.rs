@@ -6,7 +6,7 @@
 //! [`PeerBlobs::put`] returns once the number of durable replicas equals a quorum of the voters.
 //! Each node then maintains its own replicas: it fetches missing blobs (`repair.rs`), verifies
 //! stored blobs (`scrub.rs`), and removes blobs that are unreferenced or *surplus* (placed on other
-//! nodes).
+//! nodes). `recovery.rs` does the same on request, and finds the blobs that no node has.
 //!
 //! Blob contents are opaque here. Only [`References`] determines which blobs are needed.
 
@@ -20,6 +20,7 @@ mod fetch;
 mod pace;
 mod packing;
 mod peers;
+mod recovery;
 mod references;
 mod repair;
 mod scrub;
@@ -29,7 +30,7 @@ mod status;
 mod tasks;
 mod uploads;
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::fmt;
 use std::fs::File;
 use std::path::PathBuf;
@@ -50,6 +51,7 @@ use crate::options::Clock;
 
 pub use derived::Derived;
 pub use difference::Differences;
+pub use recovery::Recovery;
 pub use references::{ReferencedBlobs, References, referenced_blobs};
 pub use repair::{CollectError, RepairReport};
 pub use status::BlobStatus;
@@ -120,6 +122,8 @@ struct Inner {
     // One rebuild at a time: each reads one large blob and writes another.
     rebuilding: Arc<Semaphore>,
     checked: RecentlyVerified,
+    // Local blobs whose file could not be read. Unlike corrupt blobs, they are not quarantined.
+    unreadable: Mutex<BTreeSet<BlobDigest>>,
     repair_pace: Arc<ByteRateLimiter>,
     repair_soon: Notify,
     counters: Counters,
@@ -151,6 +155,7 @@ impl PeerBlobs {
             differences: OnceLock::new(),
             rebuilding: Arc::new(Semaphore::new(1)),
             checked: RecentlyVerified::default(),
+            unreadable: Mutex::default(),
             repair_pace: Arc::new(ByteRateLimiter::new(options.repair_bytes_per_s)),
             repair_soon: Notify::new(),
             counters: Counters::default(),

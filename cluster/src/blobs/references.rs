@@ -16,6 +16,8 @@ pub struct ReferencedBlobs {
     pub all: BTreeSet<BlobDigest>,
     /// Blobs that every node uses. Every node stores them, regardless of placement.
     pub everywhere: BTreeSet<BlobDigest>,
+    /// Lost blobs that an administrator has dropped. They do not count as missing.
+    pub dropped: BTreeSet<BlobDigest>,
 }
 
 /// A source of blob references.
@@ -40,7 +42,8 @@ pub fn referenced_blobs(view: &dyn View) -> Result<ReferencedBlobs, StateError> 
     let all = blobs::referenced(view)?.iter().map(|d| blob(d.as_bytes())).collect();
     let feeds = kedge_state::feed_sync::active_blobs(view)?;
     let everywhere = feeds.iter().map(|digest| blob(digest.as_bytes())).collect();
-    Ok(ReferencedBlobs { all, everywhere })
+    let dropped = kedge_state::loss::dropped(view)?.iter().map(|it| blob(it.as_bytes())).collect();
+    Ok(ReferencedBlobs { all, everywhere, dropped })
 }
 
 impl References for Handle {

@@ -148,6 +148,7 @@ impl PeerBlobs {
                 |digest| named.everywhere.contains(digest) || blobs.is_placed_here(digest);
             let all = named.all.union(&named.everywhere);
             let missing = all.filter(|digest| !here.contains(digest) && is_wanted(digest));
+            let missing = missing.filter(|digest| !named.dropped.contains(digest));
             // The listing may have left out a blob that was being extracted from a pack.
             let missing = missing.filter(|digest| blobs.inner.local.contains(digest) != Ok(true));
             let missing = missing.copied().collect();
@@ -252,7 +253,7 @@ impl PeerBlobs {
     }
 
     /// Returns whether `node` stores each digest, in order. Empty if the request fails.
-    async fn query_stored(&self, node: NodeId, digests: &[BlobDigest]) -> Vec<bool> {
+    pub(super) async fn query_stored(&self, node: NodeId, digests: &[BlobDigest]) -> Vec<bool> {
         let raw_digests = digests.iter().map(|digest| *digest.as_bytes()).collect();
         let request = Request::BlobsStored { digests: raw_digests };
         match self.inner.peers.turn(node).await.call(request, PIECE_TIMEOUT).await {
@@ -309,7 +310,7 @@ impl PeerBlobs {
         shortest * factor.min(SCAN_INTERVAL_FACTOR_MAX)
     }
 
-    async fn named(
+    pub(super) async fn named(
         &self,
         references: &Arc<dyn References>,
     ) -> Result<ReferencedBlobs, CollectError> {

@@ -118,6 +118,9 @@ impl PeerBlobs {
                     // Treat an unreadable sector as corruption.
                     self.inner.counters.corrupt.add(1);
                     tracing::error!(%digest, %error, "corrupt blob found");
+                    if error.kind() != io::ErrorKind::InvalidData {
+                        self.inner.unreadable.lock().insert(digest);
+                    }
                     return Ok(Condition::Damaged);
                 }
             }

@@ -126,6 +126,8 @@ impl From<Stopped> for BackupError {
 /// A backup of a running node failed. Nothing was changed.
 #[derive(Debug, Error)]
 pub enum BackupError {
+    #[error("blob {digest} is lost; run 'kedgectl system repair'")]
+    Lost { digest: String },
     #[error(transparent)]
     Snapshot(#[from] SnapshotNowError),
     /// The snapshot cannot be read back.

@@ -13,7 +13,7 @@ use kedge_model::account::User;
 use kedge_model::key::ApiKey;
 use kedge_model::registry::Registry;
 use kedge_peer::ClusterId;
-use kedge_state::{blobs, notification, row, version};
+use kedge_state::{blobs, loss, notification, row, version};
 use kedge_storage::blobs::{BlobDigest, BlobError, Blobs};
 use kedge_storage::keyspaces::{Key, Keyspace};
 use kedge_storage::kv::View;
@@ -66,6 +66,8 @@ pub struct RestoreSummary {
     pub backup_created_ms: i64,
     pub blobs_count: u64,
     pub blob_bytes: u64,
+    /// Blobs that were already lost when the backup was created.
+    pub lost_count: u64,
     /// Running jobs that were requeued.
     pub jobs_released_count: usize,
     /// Notifications that were pending in the backup. They are held because they may have been sent
@@ -169,9 +171,9 @@ fn build(
         path: what.files[order[0]].clone(),
         reason: "the backup has no snapshot".to_owned(),
     })?;
-    check_blobs(&history.kv, &source.blobs)?;
+    check_blobs(&history.kv, &source)?;
     let key = history.data().keys().join(NODE_KEY);
-    let Source { blobs_count, blob_bytes, node_key, .. } = source;
+    let Source { blobs_count, blob_bytes, node_key, lost, .. } = source;
     let node_key = node_key.ok_or_else(|| OfflineError::BackupContent {
         path: what.files[order[0]].clone(),
         reason: "the backup has no node key".to_owned(),
@@ -198,6 +200,7 @@ fn build(
         backup_created_ms: newest.created_ms,
         blobs_count,
         blob_bytes,
+        lost_count: lost.len() as u64,
         jobs_released_count: jobs_released.len(),
         messages_held_count,
         users,
@@ -216,6 +219,7 @@ struct Source {
     node_key: Option<Zeroizing<Vec<u8>>>,
     // Blobs of the newest state that were not found yet.
     missing: HashSet<Digest>,
+    lost: HashSet<Digest>,
     blobs: Blobs,
     // Small blobs for the next pack.
     batch: Vec<Vec<u8>>,
@@ -231,6 +235,7 @@ impl Source {
             reach: None,
             node_key: None,
             missing: HashSet::new(),
+            lost: HashSet::new(),
             blobs,
             batch: Vec::new(),
             batch_bytes: 0,
@@ -271,12 +276,17 @@ impl Source {
                     self.blobs_count += 1;
                     self.blob_bytes += bytes;
                 }
+                Record::Lost(digest) if is_newest => {
+                    self.missing.remove(&digest);
+                    self.lost.insert(digest);
+                }
                 // Verify and then skip two kinds of records: older states, and blobs that the
                 // newest state does not need.
                 Record::Listing { .. }
                 | Record::Keys(_)
                 | Record::Snapshot { .. }
-                | Record::Blob { .. } => {}
+                | Record::Blob { .. }
+                | Record::Lost(_) => {}
             }
         }
         Ok(())
@@ -349,13 +359,13 @@ fn load(
     Ok(Reach { index: applied.index, term: applied.term })
 }
 
-/// Checks that the backup had every blob that its state references. Blobs that only a job
+/// Checks that the backup accounts for every blob that its state references. Blobs that only a job
 /// references are not checked, because backups of the first release may lack them.
-fn check_blobs(view: &dyn View, blobs: &Blobs) -> Result<(), OfflineError> {
+fn check_blobs(view: &dyn View, source: &Source) -> Result<(), OfflineError> {
     let mut missing = Vec::new();
-    for digest in blobs::referenced_permanently(view)? {
+    for digest in blobs::referenced_permanently(view)?.difference(&loss::dropped(view)?) {
         let digest = BlobDigest::new(*digest.as_bytes());
-        if !blobs.contains(&digest)? {
+        if !source.lost.contains(digest.as_bytes()) && !source.blobs.contains(&digest)? {
             missing.push(digest);
         }
     }

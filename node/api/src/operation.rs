@@ -237,6 +237,23 @@ macro_rules! method {
     (DELETE) => { $crate::routes::Method::Delete };
 }
 
+/// Precedes the names `.` and `..` in a path, because URLs drop such segments.
+const DOTS_ESCAPE: char = '\0';
+
+pub fn escape_dots(parameter: &mut String) {
+    if matches!(parameter.as_str(), "." | "..") {
+        parameter.insert(0, DOTS_ESCAPE);
+    }
+}
+
+#[must_use]
+pub fn unescape_dots(parameter: &str) -> &str {
+    parameter
+        .strip_prefix(DOTS_ESCAPE)
+        .filter(|rest| matches!(*rest, "." | ".."))
+        .unwrap_or(parameter)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

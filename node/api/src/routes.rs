@@ -196,6 +196,8 @@ pub struct Route {
     pub request: Body,
     /// Whether the server parses the body into the operation. Otherwise the handler reads it.
     pub parses_body: bool,
+    /// Fields of the corresponding response that the body may contain. They have no effect.
+    pub read_only: &'static [&'static str],
     /// HTTP status on success.
     pub status: u16,
     /// An alternative success status and the condition for it.
@@ -240,6 +242,7 @@ impl Route {
             headers: &[],
             request: Body::Empty,
             parses_body: false,
+            read_only: &[],
             status: 200,
             or_status: None,
             response: Body::Empty,
@@ -289,6 +292,12 @@ impl Route {
     /// times per second.
     pub(crate) const fn unaudited(mut self) -> Self {
         self.is_audited = false;
+        self
+    }
+
+    /// Lets a client change a response and send it back.
+    pub(crate) const fn read_only(mut self, fields: &'static [&'static str]) -> Self {
+        self.read_only = fields;
         self
     }
 

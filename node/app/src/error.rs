@@ -114,8 +114,8 @@ fn fault_text(fault: &Fault) -> &str {
     // An internal error may contain paths and keys, so only the log gets its message.
     match (fault.status, fault.code.as_str()) {
         (INTERNAL, "document_unreadable") => {
-            "a stored document is missing or corrupt, and the node's log names it; force a new \
-             analysis, upload the document again, or restore a backup"
+            "a stored document is missing or corrupt; an administrator can find and repair it with \
+             'kedgectl system repair'"
         }
         (INTERNAL, _) => "internal error",
         _ => &fault.message,

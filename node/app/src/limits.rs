@@ -114,7 +114,7 @@ pub const SMALL_DOCUMENTS_PARSED_MAX: usize = 4;
 pub const DOCUMENT_OBJECT_BYTES_MIN: usize = 24;
 /// Average bytes for each value of a JSON document. Real documents have over 15.
 pub const DOCUMENT_VALUE_BYTES_MIN: usize = 8;
-/// Bytes of one string in a JSON document other than an SBOM: a retrieved file of 3 MiB in base64.
+/// Bytes of one string in a JSON document, except SBOMs and VEX: a retrieved file of 3 MiB in base64.
 pub const DOCUMENT_STRING_BYTES_MAX: usize = 4 << 20;
 /// Concurrent requests with a large body from one user. Further requests wait.
 pub const LARGE_REQUESTS_PER_USER_MAX: usize = 4;
@@ -179,6 +179,8 @@ pub const EVENT_STREAMS_PER_USER_MAX: usize = 25;
 pub const STREAM_JOURNAL_ENTRIES_MAX: usize = 4_096;
 /// Keep-alive interval of an event stream. Proxies close a connection that is idle for a minute.
 pub const STREAM_KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(15);
+/// How long an event stream may outlive an expired session or API key.
+pub const STREAM_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How long a Harbor scan request waits for the registry. Harbor times out after five seconds, which
 /// include [`QUORUM_WAIT`]. The next request for the report continues the lookup.
@@ -317,6 +319,8 @@ pub const FORM_BYTES_MAX: usize = 16 << 10;
 pub const FILE_CHUNK_BYTES: usize = 256 << 10;
 /// Findings in a Harbor report. Harbor takes minutes for this many, and fails above about 65,000.
 pub const HARBOR_FINDINGS_MAX: usize = 50_000;
+/// Names of one image that a report covers. Each is evaluated within Harbor's five-second timeout.
+pub const HARBOR_NAMES_MAX: usize = 32;
 /// Length of a description in a Harbor report.
 pub const HARBOR_TEXT_CHARS_MAX: usize = 4_096;
 /// Length of a name, version or link in a Harbor report. Harbor's database fails on longer values.

@@ -186,6 +186,11 @@ pub async fn receive_feeds(cx: &Context, caller: &Identity) -> Result<Upload, Ap
     Upload::begin(&cx.uploads, upload_dir(cx), disk(cx)).await
 }
 
+/// Starts to receive a lost blob, which may be as large as feed data.
+pub(crate) async fn receive_blob(cx: &Context) -> Result<Upload, AppError> {
+    Upload::begin(&cx.uploads, upload_dir(cx), disk(cx)).await
+}
+
 fn disk(cx: &Context) -> Disk {
     let handle = cx.handle().clone();
     Arc::new(move || handle.metrics().is_disk_low)

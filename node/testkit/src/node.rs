@@ -4,6 +4,7 @@ use kedge::boot::Node;
 use kedge::config::Config;
 use reqwest::{Method, StatusCode};
 use serde_json::Value;
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tempfile::TempDir;
@@ -139,6 +140,14 @@ pub struct TestResponse {
 }
 
 impl TestResponse {
+    /// Returns the JSON body of a successful response, or null if the body is empty.
+    #[track_caller]
+    #[allow(clippy::must_use_candidate, reason = "the check is useful without the body")]
+    pub fn ok(&self) -> Value {
+        assert!(self.status.is_success(), "{}: {}", self.status, self.text);
+        if self.text.is_empty() { Value::Null } else { self.json() }
+    }
+
     /// Parses the body as JSON.
     #[must_use]
     pub fn json(&self) -> Value {
@@ -159,7 +168,15 @@ pub struct Client {
 impl Client {
     #[must_use]
     pub fn new(node: &Node, user: &str, password: &str) -> Self {
-        let base = format!("http://{}", node.address());
+        Self::at(node.address(), user, password)
+    }
+
+    /// Returns a client for a node in another process.
+    #[must_use]
+    pub fn at(address: SocketAddr, user: &str, password: &str) -> Self {
+        kedge::boot::install_crypto();
+
+        let base = format!("http://{address}");
         let login = Some((user.to_owned(), password.to_owned()));
         Self { http: reqwest::Client::new(), base, login, account: None, header: None }
     }

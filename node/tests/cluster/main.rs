@@ -11,6 +11,7 @@ mod leader;
 mod lost_log;
 mod partition;
 mod removal;
+mod repairs;
 mod restart;
 mod signers;
 mod support;

@@ -1,5 +1,8 @@
 //! Admission requests from a Kubernetes API server.
 
+mod changes;
+mod responses;
+
 use crate::stream::Stream;
 use kedge_testkit::image::{Image, ImageBuilder, attestation, debian, debian_layers};
 use kedge_testkit::node::{TestNode, TestResponse};

@@ -134,7 +134,7 @@ async fn a_lost_base_is_an_error_until_the_image_is_analyzed_again() {
         world.node.admin.get(&format!("/v2/images/{}/content/files", second.manifest)).await;
     assert_eq!(files.status, StatusCode::INTERNAL_SERVER_ERROR);
     assert_eq!(files.json()["detail"]["code"], "document_unreadable");
-    assert!(files.json().to_string().contains("force a new analysis"));
+    assert!(files.json().to_string().contains("kedgectl system repair"));
     let error = world.node.node().system().get_document(second.sbom).await.unwrap_err();
     assert!(error.message.contains("force a new analysis"), "{error}");
     world.assert_readable(&world.analyze("admin", 2).await).await;

@@ -1,6 +1,8 @@
 //! A node as Harbor's scanner. The test client behaves like Harbor's specification and job service:
 //! a five-second timeout, no redirects, and only 202 starts a scan.
 
+mod gate;
+
 use crate::admission::{harmless, hiding_places, import_harmless};
 use kedge_artifact::time::Timestamp;
 use kedge_testkit::image::{ImageBuilder, attestation, base64, debian, debian_layers, dpkg_status};
@@ -344,7 +346,7 @@ async fn severities_follow_the_policy() {
         .filter(|(_, severity)| severity == "Critical")
         .map(|(id, _)| id)
         .collect();
-    assert_eq!(critical, ["CVE-2030-0002", "POLICY-exposed_ports"], "{report}");
+    assert_eq!(critical, ["POLICY-CVE-2030-0002", "POLICY-exposed_ports"], "{report}");
 
     // The policy finds nothing, because there is no advisory data for the distribution.
     let status = dpkg_status(&[("openssl", "1.0", "")]);
@@ -490,5 +492,6 @@ async fn a_finding_that_the_policy_stops_in_one_child_is_critical_for_the_index(
     }
     let (_, index) = registry.push_index("library/app", "1", &[&lenient, &strict]);
     let id = begin(&harbor, &registry, "1", &index).await;
-    assert_eq!(severity_of(&harbor, &id, "CVE-2030-0002").await.as_deref(), Some("Critical"));
+    let severity = severity_of(&harbor, &id, "POLICY-CVE-2030-0002").await;
+    assert_eq!(severity.as_deref(), Some("Critical"));
 }

@@ -197,3 +197,126 @@ async fn a_version_reflects_its_current_members() {
     let all = admin.get("/console/applications").await;
     assert!(all.text.contains("shop"), "{}", all.text);
 }
+
+#[tokio::test]
+async fn auto_subscribe_applies_to_imported_and_restored_images() {
+    let node = TestNode::start().await;
+    let admin = &node.admin;
+    let (image, request) = import_image(admin).await;
+    let digest = &image["image_digest"];
+    let active = async || {
+        let subscriptions = admin.get("/v2/subscriptions").await.ok();
+        let all = subscriptions.as_array().unwrap().iter();
+        let active =
+            all.filter(|it| it["active"] == true && it["subscription_type"] == "tag_update");
+        active.map(|it| it["subscription_id"].as_str().unwrap().to_owned()).collect::<Vec<_>>()
+    };
+    assert_eq!(active().await.len(), 0);
+
+    ok(admin, "/v2/images?auto_subscribe=true", &request).await;
+    assert_eq!(active().await.len(), 2);
+
+    for id in active().await {
+        admin.delete(&format!("/v2/subscriptions/{id}")).await.ok();
+    }
+    ok(admin, "/v2/archives/images", &json!([digest])).await;
+    let archive = json!({"source": {"archive": {"digest": digest}}});
+    ok(admin, "/v2/images?auto_subscribe=true", &archive).await;
+    assert_eq!(active().await.len(), 2);
+}
+
+/// Imports a source with `libssl3` of a Debian release, and returns the body that adds it to an
+/// application version.
+async fn debian_source(admin: &Client, release: &str) -> Value {
+    let sbom = sbom("shop").to_string().replace("debian-12", &format!("debian-{release}"));
+    let sbom: Value = serde_json::from_str(&sbom).unwrap();
+    let request = json!({"host": "git.example", "repository_name": release, "revision": "4f"});
+
+    let parts = [("request", &request), ("sbom", &sbom)];
+    let source = send(admin, "/kedge/v1/imports/sources", &parts).await.ok();
+    json!({"artifact_type": "source", "artifact_keys": {"uuid": source["uuid"]}})
+}
+
+/// Creates an application version and returns its path.
+async fn new_version(admin: &Client, name: &str) -> String {
+    let application = ok(admin, "/v2/applications", &json!({"name": name})).await;
+    let path =
+        format!("/v2/applications/{}/versions", application["application_id"].as_str().unwrap());
+    let version = ok(admin, &path, &json!({"version_name": "1"})).await;
+    format!("{path}/{}", version["application_version_id"].as_str().unwrap())
+}
+
+#[tokio::test]
+async fn adding_an_artifact_again_returns_that_artifact() {
+    let node = TestNode::start().await;
+    let admin = &node.admin;
+    let path = format!("{}/artifacts", new_version(admin, "shop").await);
+    let mut images = Vec::new();
+    for (tag, digit) in [("q.io/my-app:1", "1"), ("q.io/app:1", "2"), ("q.io/web:1", "3")] {
+        let digest = format!("sha256:{}", digit.repeat(64));
+        crate::admission::import_harmless(&node, tag, &digest).await;
+        images.push((tag, digest));
+    }
+
+    for (tag, digest) in images.iter().chain(&images) {
+        for keys in [
+            json!({"image_digest": digest}),
+            json!({"image_digest": format!("{tag}@{digest}")}),
+            json!({"tag": tag}),
+        ] {
+            let added =
+                ok(admin, &path, &json!({"artifact_type": "image", "artifact_keys": keys})).await;
+            assert_eq!(added["image"]["image_digest"], *digest, "{keys}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn will_not_fix_in_an_application_report_holds_for_every_match() {
+    let node = TestNode::start().await;
+    let open = json!({"status": "open", "urgency": "medium", "repositories": {}});
+    let mut ignored = open.clone();
+    ignored["nodsa_reason"] = "ignored".into();
+    let releases = json!({"bullseye": ignored, "bookworm": open});
+    let tracker = json!({"openssl": {"CVE-2030-0002": {"description": "x", "releases": releases}}});
+    let path = node.path("mirror/security-tracker.debian.org/tracker/data/json");
+    std::fs::write(path, tracker.to_string()).unwrap();
+    node.sync_feeds().await;
+
+    let admin = &node.admin;
+    for (releases, expected) in
+        [(&["11"][..], true), (&["11", "12"], false), (&["12", "11"], false)]
+    {
+        let version = new_version(admin, &releases.join("-")).await;
+        for release in releases {
+            ok(admin, &format!("{version}/artifacts"), &debian_source(admin, release).await).await;
+        }
+
+        let path = format!("{version}/vulnerabilities?will_not_fix=true");
+        let report = admin.get(&path).await.ok();
+        assert_eq!(
+            report["vulnerabilities"][0]["vendor_data"]["will_not_fix"], expected,
+            "{releases:?}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_large_vex_document_is_accepted_inside_an_attestation() {
+    let node = TestNode::start().await;
+    let statement = |number: usize| {
+        json!({"vulnerability": {"name": format!("CVE-2030-{number}")}, "status": "fixed",
+            "status_notes": "n".repeat(1_000)})
+    };
+    let statements: Vec<Value> = (1_000..5_500).map(statement).collect();
+    let vex = json!({"@context": "https://openvex.dev/ns/v0.2.0", "@id": "d", "author": "us",
+        "timestamp": "2026-01-01T00:00:00Z", "version": 1, "statements": statements});
+    let attestation = json!({"_type": "https://in-toto.io/Statement/v1", "predicate": vex,
+        "subject": [{"name": "app", "digest": {"sha256": "a".repeat(64)}}],
+        "predicateType": "https://openvex.dev/ns/v0.2.0"});
+    let payload = kedge_testkit::image::base64(attestation.to_string().as_bytes());
+    let envelope = json!({"payloadType": "application/vnd.in-toto+json", "payload": payload});
+
+    let added = node.admin.post("/kedge/v1/vex?name=vendor", &envelope).await.ok();
+    assert_eq!(added["statement_count"], 4_500, "{added}");
+}

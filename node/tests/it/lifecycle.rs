@@ -1,6 +1,7 @@
 use kedge::boot::Node;
+use kedge_artifact::time::Timestamp;
 use kedge_testkit::image::debian;
-use kedge_testkit::node::TestNode;
+use kedge_testkit::node::{Client, PASSWORD, TestNode};
 use kedge_testkit::registry::FakeRegistry;
 use reqwest::StatusCode;
 use serde_json::json;
@@ -154,5 +155,70 @@ async fn a_node_with_a_full_disk_is_ready_to_be_read() {
     assert_eq!(writable.status, 503);
     assert!(writable.text.contains("[-] disk nearly full"), "{}", writable.text);
     assert_eq!(client.get("/v2/images").await.status, 200);
+    full.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn at_the_disk_reserve_an_administrator_signs_in_and_revokes_access() {
+    let mut node = TestNode::start().await;
+    let user = json!({"username": "eve", "password": "a long password 1"});
+    node.admin.post("/v2/accounts", &json!({"name": "tenant"})).await.ok();
+    node.admin.post("/v2/accounts/tenant/users", &user).await.ok();
+    let expires_at = Timestamp(node.node().handle().now_ms() + 86_400_000);
+    let key = json!({"name": "leaked", "expires_at": expires_at});
+    node.admin.post("/v2/user/api-keys", &key).await.ok();
+    node.stop().await;
+
+    let mut config = node.config().clone();
+    config.store.disk_reserve_mib = 1 << 40;
+    let full = Node::start(&config, None).await.unwrap();
+    let admin = node.client_of(&full);
+    let is_writable = |client: Client| async move { client.get("/readyz/write").await };
+    admin.until_answer(is_writable, |response| response.status == 503).await;
+
+    let login = json!({"username": "admin", "password": PASSWORD});
+    admin.anonymous().post("/kedge/v1/session", &login).await.ok();
+    admin.delete("/v2/user/api-keys/leaked").await.ok();
+    let password = json!({"type": "password", "value": "another long password 2"});
+    admin.post("/v2/accounts/tenant/users/eve/credentials", &password).await.ok();
+    admin.put("/v2/accounts/tenant/state", &json!({"state": "disabled"})).await.ok();
+
+    let enabled = admin.put("/v2/accounts/tenant/state", &json!({"state": "enabled"})).await;
+    assert_eq!(enabled.status, StatusCode::INSUFFICIENT_STORAGE);
+    full.stop().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn at_the_disk_reserve_the_cache_shrinks_and_gates_work() {
+    let mut node = TestNode::start().await;
+    let registry = FakeRegistry::open().await;
+    node.admin.post("/v2/registries", &json!({"registry": registry.host()})).await.ok();
+    node.sync_feeds().await;
+    let tag = registry.push("a", "1", &debian());
+    let image = node.analyze(&tag).await;
+    node.admin.post("/v2/policies", &kedge_testkit::policy::signed_by_release()).await.ok();
+    node.stop().await;
+
+    let mut config = node.config().clone();
+    config.store.disk_reserve_mib = 1 << 40;
+    let full = Node::start(&config, None).await.unwrap();
+
+    let has_freed = || {
+        let tasks = full.system().tasks().status();
+        tasks.iter().any(|task| {
+            task.name == "free_disk"
+                && task
+                    .last
+                    .as_ref()
+                    .is_some_and(|run| run.result.as_ref().is_ok_and(|count| *count > 0))
+        })
+    };
+    let health = |client: Client| async move { client.get("/livez").await };
+    node.client_of(&full).until_answer(health, |_| has_freed()).await;
+
+    // No verdict is stored for this policy.
+    let digest = image["image_digest"].as_str().unwrap();
+    let path = format!("/v2/images/{digest}/check?tag={tag}&policy_id=signed");
+    assert_eq!(node.client_of(&full).get(&path).await.ok()["evaluations"][0]["status"], "fail");
     full.stop().await.unwrap();
 }

@@ -52,7 +52,8 @@ async fn the_longest_repository_path_decides_which_credential_is_used() {
 #[tokio::test]
 async fn malformed_registry_strings_are_refused() {
     let node = TestNode::start().await;
-    for registry in ["https://h.io", "h.io/", "h.io/te*", "h.io/*/app", "", "h.io/*x"] {
+    for registry in ["https://h.io", "h.io/", "h.io/te*", "h.io/*/app", "", "h.io/*x", "[::1]junk"]
+    {
         let answer =
             node.admin.post("/v2/registries?validate=false", &json!({"registry": registry})).await;
         assert!(answer.status.is_client_error(), "{registry}: {} {}", answer.status, answer.text);

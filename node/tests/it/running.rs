@@ -110,6 +110,17 @@ async fn what_runs_is_known_by_cluster_namespace_and_image() {
     assert_eq!(node.admin.get(&one).await.json()["images"], json!([]));
 
     let delete = "/v2/inventories?inventory_type=kubernetes&context=prod%2Fshop";
+    let reported_at = || {
+        let key = (kedge_model::inventory::Runtime::Kubernetes, "prod", "shop");
+        let stored = node
+            .node()
+            .handle()
+            .read(|view| kedge_state::inventory::get(view, &"admin".into(), key));
+        stored.unwrap().unwrap().last_seen
+    };
+    let before = reported_at();
+    node.admin.delete(&format!("{delete}&image_digest={digest}")).await.ok();
+    assert_eq!(reported_at(), before, "a deletion is not a report");
     assert_eq!(node.admin.delete(delete).await.status, StatusCode::NO_CONTENT);
     assert_eq!(node.admin.delete(delete).await.status, StatusCode::NOT_FOUND);
     assert_eq!(node.admin.delete("/v2/kubernetes-namespaces").await.status, StatusCode::NO_CONTENT);

@@ -1,5 +1,6 @@
 //! Server-sent events: resuming after a disconnect, and ending with the session.
 
+use kedge_artifact::time::Timestamp;
 use kedge_testkit::image::debian_layers;
 use kedge_testkit::node::{Client, PASSWORD, TestNode};
 use kedge_testkit::registry::FakeRegistry;
@@ -132,4 +133,31 @@ async fn a_stream_ends_with_the_session_and_omits_other_accounts() {
     }
     let stranger = node.admin.anonymous().sending("cookie", cookie).get(PATH).await;
     assert_eq!(stranger.status, StatusCode::UNAUTHORIZED);
+}
+
+#[tokio::test]
+async fn a_busy_stream_ends_when_a_role_expires() {
+    let node = TestNode::start().await;
+    node.admin.post("/v2/accounts", &json!({"name": "other"})).await.ok();
+    let login = json!({"username": "eve", "password": "a long password 1"});
+    node.admin.post("/v2/accounts/other/users", &login).await.ok();
+    let session = node.admin.anonymous().post("/kedge/v1/session", &login).await;
+    let cookie = session.headers["set-cookie"].to_str().unwrap().split(';').next().unwrap();
+
+    node.admin.post("/v2/accounts", &json!({"name": "shop"})).await.ok();
+    let shop = node.admin.acting_in("shop");
+    let registry = registry(&shop).await;
+    let expires_at = Timestamp(node.node().handle().now_ms() + 4_000);
+    let role = json!({"username": "eve", "role": "read-only", "account": "shop", "expires_at": expires_at});
+    node.admin.post("/kedge/v1/role-members", &role).await.ok();
+    let mut stream = Stream::open_in(&node, "shop", "", Some(cookie)).await;
+
+    // The next event arrives before the stream is idle for long enough to be checked.
+    let eve = node.admin.anonymous().sending("cookie", cookie).acting_in("shop");
+    let list = |client: Client| async move { client.get("/v2/images").await };
+    eve.until_answer(list, |response| response.status == StatusCode::FORBIDDEN).await;
+    let reference = registry.push("team/app", "1", &debian_layers().build());
+    shop.post("/v2/images", &json!({"source": {"tag": {"pull_string": reference}}})).await.ok();
+
+    assert_eq!(stream.next().await, None);
 }

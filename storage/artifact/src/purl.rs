@@ -51,6 +51,13 @@ pub fn package(text: &str) -> Option<(String, String)> {
     Some((purl.ty().to_owned(), name))
 }
 
+/// Returns a purl's namespace and version.
+#[must_use]
+pub fn namespace_and_version(text: &str) -> (Option<String>, Option<String>) {
+    let Ok(purl) = text.trim().parse::<PackageUrl<'_>>() else { return (None, None) };
+    (purl.namespace().map(str::to_owned), purl.version().map(str::to_owned))
+}
+
 /// Returns the purl of a source repository at a revision, using the host's own purl type if it has
 /// one (<https://github.com/package-url/purl-spec>). An empty host denotes a standalone SBOM.
 #[must_use]

@@ -16,6 +16,9 @@ pub struct Contents {
     pub here: HashSet<Digest>,
     /// Blobs that the state needs from earlier backups.
     pub earlier: HashSet<Digest>,
+    /// Blobs that the state needs, but that no node had. The backup is incomplete unless this is
+    /// empty.
+    pub lost: HashSet<Digest>,
     /// Names of the keys.
     pub keys: Vec<String>,
     /// Bytes of the snapshot.
@@ -25,7 +28,7 @@ pub struct Contents {
 }
 
 impl Contents {
-    /// Returns every blob that the state references. An incremental backup based on this one can
+    /// Returns every blob that a restore would have. An incremental backup based on this one can
     /// omit them all.
     #[must_use]
     pub fn blobs(&self) -> HashSet<Digest> {
@@ -40,6 +43,7 @@ pub fn contents(input: impl Read, passphrase: &Passphrase) -> Result<Contents, R
         header: reader.header().clone(),
         here: HashSet::new(),
         earlier: HashSet::new(),
+        lost: HashSet::new(),
         keys: Vec::new(),
         snapshot_bytes: 0,
         blob_bytes: 0,
@@ -53,6 +57,10 @@ pub fn contents(input: impl Read, passphrase: &Passphrase) -> Result<Contents, R
             Record::Keys(keys) => contents.keys = keys.into_iter().map(|(name, _)| name).collect(),
             Record::Snapshot { bytes } => contents.snapshot_bytes = bytes,
             Record::Blob { bytes, .. } => contents.blob_bytes += bytes,
+            Record::Lost(digest) => {
+                contents.here.remove(&digest);
+                contents.lost.insert(digest);
+            }
         }
     }
     Ok(contents)

@@ -4,8 +4,8 @@
 //!
 //! [`Writer`] streams content into a backup, and [`Reader`] parses a backup as untrusted input.
 //! [`contents()`] verifies a backup without keeping its data, and [`chain()`] orders an incremental
-//! backup and its bases. The format is defined in [`header`], [`sealing`] and [`record`]
-//! (docs/decisions/006-backup-format.md).
+//! backup and its bases. [`Extractor`] reads single blobs. The format is defined in [`header`],
+//! [`sealing`] and [`record`] (docs/decisions/006-backup-format.md).
 //!
 //! This crate must not interpret snapshots or blobs, and must not depend on where they are read
 //! from or written to. It opens no files and has no async code.
@@ -18,12 +18,14 @@ pub mod record;
 
 mod chain;
 mod contents;
+mod extract;
 mod reader;
 pub mod sealing;
 mod writer;
 
 pub use chain::{ChainError, INCREMENT_MARK, chain};
 pub use contents::{Contents, contents};
+pub use extract::Extractor;
 pub use header::{BackupId, Header};
 pub use passphrase::{Passphrase, PassphraseError};
 pub use reader::{ReadError, Reader, Record, read_header};

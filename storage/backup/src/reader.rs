@@ -81,6 +81,8 @@ pub enum Record {
         digest: Digest,
         bytes: u64,
     },
+    /// A listed blob that no node had when the backup was created.
+    Lost(Digest),
 }
 
 /// A backup being read. It is known to be complete only after [`Reader::next`] returns `None`.
@@ -151,12 +153,7 @@ impl<R: Read> Reader<R> {
         self.input.read(&mut head)?;
         let (kind, length) = (head[0], &head[1..]);
         let bytes = u64::from_be_bytes(length.try_into().expect("eight bytes of nine"));
-        let follows = match (self.at, kind) {
-            (record::BLOB, record::BLOB) => true,
-            (at, record::END) => at >= record::SNAPSHOT,
-            (at, kind) => kind == at + 1,
-        };
-        if !follows {
+        if !record::may_follow(self.at, kind) {
             return Err(ReadError::Malformed("a record is unknown, out of order or duplicated"));
         }
         self.at = kind;
@@ -172,6 +169,7 @@ impl<R: Read> Reader<R> {
                 self.left = bytes;
                 Ok(Some(Record::Snapshot { bytes }))
             }
+            record::LOST => self.lost(bytes).map(Some),
             _ => self.blob(bytes).map(Some),
         }
     }
@@ -250,6 +248,19 @@ impl<R: Read> Reader<R> {
         }
         (self.left, self.blob) = (bytes, Some((digest, Sha256::new())));
         Ok(Record::Blob { digest, bytes })
+    }
+
+    fn lost(&mut self, bytes: u64) -> Result<Record, ReadError> {
+        let mut digest = [0; 32];
+        if bytes != digest.len() as u64 {
+            return Err(ReadError::Malformed("the record of a lost blob has the wrong size"));
+        }
+
+        self.read(&mut digest)?;
+        if !self.missing.remove(&digest) {
+            return Err(ReadError::Malformed("a blob is unlisted or duplicated"));
+        }
+        Ok(Record::Lost(digest))
     }
 
     fn end(&mut self, bytes: u64) -> Result<(), ReadError> {

@@ -7,6 +7,7 @@
 //!   key
 //! - 3, snapshot: the snapshot file
 //! - 4, blob (any number): its SHA-256, then its bytes
+//! - 5, lost (in place of a blob): its SHA-256. A backup with such a record is *incomplete*
 //! - 255, end: the `u64` count of preceding records and the SHA-256 of all preceding plaintext
 
 /// SHA-256 of a blob.
@@ -16,6 +17,7 @@ pub(crate) const LISTING: u8 = 1;
 pub(crate) const KEYS: u8 = 2;
 pub(crate) const SNAPSHOT: u8 = 3;
 pub(crate) const BLOB: u8 = 4;
+pub(crate) const LOST: u8 = 5;
 pub(crate) const END: u8 = 255;
 
 /// Size of a record header.
@@ -24,6 +26,15 @@ pub(crate) const HEAD_BYTES: usize = 9;
 pub(crate) const LISTED_BYTES: usize = 33;
 /// Size of the end record's content.
 pub(crate) const END_BYTES: u64 = 40;
+
+/// Returns true if a record of this kind may follow one of the kind `previous`.
+pub(crate) const fn may_follow(previous: u8, kind: u8) -> bool {
+    match kind {
+        LISTING | KEYS | SNAPSHOT => kind - 1 == previous,
+        BLOB | LOST | END => matches!(previous, SNAPSHOT | BLOB | LOST),
+        _ => false,
+    }
+}
 
 /// Encodes a record header.
 pub(crate) fn head(kind: u8, bytes: u64) -> [u8; HEAD_BYTES] {

@@ -172,6 +172,15 @@ impl<W: Write> Writer<W> {
         Ok(())
     }
 
+    /// Records that a listed blob is unavailable, which makes the backup incomplete.
+    pub fn lost(&mut self, digest: &Digest) -> Result<(), WriteError> {
+        if self.missing.remove(digest).is_none() {
+            return Err(WriteError::Order("a lost blob that was not listed"));
+        }
+        self.record(record::LOST, digest.len() as u64)?;
+        self.write(digest)
+    }
+
     /// Writes the end record and returns the output. Fails if records are missing.
     pub fn finish(mut self) -> Result<W, WriteError> {
         if !self.missing.is_empty() {
@@ -187,12 +196,7 @@ impl<W: Write> Writer<W> {
     }
 
     fn record(&mut self, kind: u8, bytes: u64) -> Result<(), WriteError> {
-        let follows = match (self.at, kind) {
-            (record::BLOB, record::BLOB) => true,
-            (at, record::END) => at >= record::SNAPSHOT,
-            (at, kind) => kind == at + 1,
-        };
-        if !follows {
+        if !record::may_follow(self.at, kind) {
             return Err(WriteError::Order("a record was written too early or twice"));
         }
         self.at = kind;

@@ -10,6 +10,8 @@ use serde::{Deserialize, Serialize};
 
 /// The first cluster version that supports these commands.
 const LEVEL: u32 = 8;
+/// The first cluster version that stores registrations and old keys.
+pub const REGISTRATION_LEVEL: u32 = 20;
 
 /// An admission webhook that a Kubernetes API server calls.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -25,6 +27,31 @@ pub struct Webhook {
     pub unmatched: Outcome,
     pub created_at: Timestamp,
     pub last_updated: Timestamp,
+}
+
+/// The options of the Kubernetes configuration that was last generated for a webhook.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Registration {
+    pub url: String,
+    pub is_agent: bool,
+    /// Empty for public CAs.
+    pub ca_base64: String,
+    pub timeout_s: u32,
+    pub fail_open: bool,
+    pub exempt: Vec<String>,
+    pub is_image_policy: bool,
+    /// Whether the cluster may have a mutating webhook.
+    pub has_mutating: bool,
+}
+
+/// Replaced keys, which stay valid while the new configuration is applied.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OldKeys(pub Vec<OldKey>);
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OldKey {
+    pub hash: [u8; 32],
+    pub expires_at: Timestamp,
 }
 
 /// An admission rule. Selectors are patterns with `*`; an empty list matches everything.
@@ -140,8 +167,8 @@ pub struct Decision {
 /// The commands of this module.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Change {
-    /// Creates a webhook or replaces its rules. An existing key is kept if `key_hash` is `None`.
-    /// Timestamps come from the entry.
+    /// Creates a webhook or replaces its rules. An existing key is kept if `key_hash` is `None`,
+    /// and otherwise all earlier keys are revoked. Timestamps come from the entry.
     Put {
         account: AccountName,
         name: String,
@@ -162,6 +189,18 @@ pub enum Change {
     /// Marks the stored verdicts with these outcomes, so that their history keeps them. At most
     /// `IMAGE_TAGS_MAX`.
     MarkAdmitted(Vec<Evaluation>),
+    PutRegistration {
+        account: AccountName,
+        name: String,
+        registration: Registration,
+    },
+    /// Replaces the key, and accepts the current key for `old_key_s` more seconds.
+    RotateKey {
+        account: AccountName,
+        name: String,
+        key_hash: [u8; 32],
+        old_key_s: u32,
+    },
 }
 
 /// The result of a [`Change`].
@@ -175,18 +214,30 @@ impl Rules for Change {
     fn needs(&self) -> Needs<'_> {
         match self {
             // Users who can change policies can also choose where they are enforced.
-            Self::Put { account, .. } | Self::Delete { account, .. } => {
-                Needs::Account(account, Permission::UpdatePolicy)
-            }
+            Self::Put { account, .. }
+            | Self::Delete { account, .. }
+            | Self::PutRegistration { account, .. }
+            | Self::RotateKey { account, .. } => Needs::Account(account, Permission::UpdatePolicy),
             Self::Record(_) | Self::Analyze(_) | Self::MarkAdmitted(_) => Needs::Node,
         }
     }
 
     fn level(&self) -> u32 {
-        if matches!(self, Self::MarkAdmitted(_)) { crate::refresh::LEVEL } else { LEVEL }
+        match self {
+            Self::Put { .. } | Self::Delete { .. } | Self::Record(_) | Self::Analyze(_) => LEVEL,
+            Self::MarkAdmitted(_) => crate::refresh::LEVEL,
+            Self::PutRegistration { .. } | Self::RotateKey { .. } => REGISTRATION_LEVEL,
+        }
     }
 
     fn allowed_when_disk_full(&self) -> bool {
-        matches!(self, Self::Delete { .. })
+        // Replacing a key revokes access, and a rule change can unblock a cluster.
+        matches!(
+            self,
+            Self::Delete { .. }
+                | Self::Put { .. }
+                | Self::PutRegistration { .. }
+                | Self::RotateKey { .. }
+        )
     }
 }

@@ -168,11 +168,8 @@ impl Rules for Change {
 
     fn allowed_when_disk_full(&self) -> bool {
         match self {
-            Self::Delete { .. } | Self::DeleteRule { .. } => true,
-            Self::Archive { .. }
-            | Self::Restore { .. }
-            | Self::AddRule { .. }
-            | Self::Ran { .. } => false,
+            Self::Delete { .. } | Self::AddRule { .. } | Self::DeleteRule { .. } => true,
+            Self::Archive { .. } | Self::Restore { .. } | Self::Ran { .. } => false,
         }
     }
 }

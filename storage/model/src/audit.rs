@@ -211,7 +211,7 @@ impl Rules for Change {
     }
 
     fn allowed_when_disk_full(&self) -> bool {
-        // Lower retention frees space.
-        matches!(self, Self::SetRetention(_))
+        // Lower retention frees space, and the changes that remain possible must be recorded.
+        true
     }
 }

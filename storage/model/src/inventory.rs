@@ -10,6 +10,8 @@ use serde::{Deserialize, Serialize};
 
 /// The first cluster version that supports these commands.
 const LEVEL: u32 = 8;
+/// The first cluster version that supports [`Change::Amend`].
+pub const AMEND_LEVEL: u32 = 20;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Runtime {
@@ -115,6 +117,8 @@ pub enum Change {
     Analyze(Box<AddImage>),
     /// Records events for running images that cannot be analyzed; at most `DECISIONS_MAX`.
     Unreadable(Vec<Unreadable>),
+    /// Replaces the document of an existing part. This is not a report, so its times are unchanged.
+    Amend { account: AccountName, runtime: Runtime, cluster: String, part: Part },
 }
 
 /// The result of a [`Change`].
@@ -129,7 +133,9 @@ impl Rules for Change {
     fn needs(&self) -> Needs<'_> {
         match self {
             Self::Report { account, .. } => Needs::Account(account, Permission::SyncInventory),
-            Self::Delete { account, .. } => Needs::Account(account, Permission::DeleteInventory),
+            Self::Delete { account, .. } | Self::Amend { account, .. } => {
+                Needs::Account(account, Permission::DeleteInventory)
+            }
             Self::SetAnalysis { account, .. } => {
                 Needs::Account(account, Permission::UpdateSubscription)
             }
@@ -138,7 +144,7 @@ impl Rules for Change {
     }
 
     fn level(&self) -> u32 {
-        LEVEL
+        if matches!(self, Self::Amend { .. }) { AMEND_LEVEL } else { LEVEL }
     }
 
     fn allowed_when_disk_full(&self) -> bool {

@@ -48,6 +48,7 @@ pub mod ledger;
 pub mod lifecycle;
 pub mod limited_user;
 pub mod limits;
+pub mod loss;
 pub mod message;
 pub mod notification;
 pub mod own_role;

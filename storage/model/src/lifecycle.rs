@@ -83,6 +83,7 @@ impl Rules for Change {
     }
 
     fn allowed_when_disk_full(&self) -> bool {
-        matches!(self, Self::Delete { .. })
+        // Lifecycle policies free space.
+        true
     }
 }

@@ -258,6 +258,12 @@ pub const ADMISSION_RULES_MAX: usize = 100;
 pub const ADMISSION_RULES_BYTES_MAX: usize = 24 * 1024;
 /// Bytes of a webhook's name, which is part of its URL.
 pub const WEBHOOK_NAME_BYTES_MAX: usize = 64;
+/// Bytes of all texts in a webhook's registration: enough for ten CA certificates in a 32 KiB row.
+pub const WEBHOOK_REGISTRATION_BYTES_MAX: usize = 28 * 1024;
+/// Replaced keys that a webhook accepts at once. Each rotation that was never applied leaves one.
+pub const WEBHOOK_OLD_KEYS_MAX: usize = 20;
+/// How long a webhook may accept a replaced key: a week, for changes that need a review.
+pub const WEBHOOK_OLD_KEY_SECONDS_MAX: u32 = 7 * 24 * 3_600;
 /// Admission decisions per command.
 pub const DECISIONS_MAX: usize = 100;
 /// Inventory parts per account: the namespaces of 100 large clusters.

@@ -43,10 +43,12 @@ macro_rules! messages {
 
 mod events;
 mod rejections;
+mod repairs;
 mod waivers;
 
 pub use events::*;
 pub use rejections::*;
+pub use repairs::*;
 pub use waivers::*;
 
 struct Template {
@@ -55,8 +57,11 @@ struct Template {
     text: &'static str,
 }
 
+const TEMPLATE_FILES: [&[Template]; 4] =
+    [rejections::TEMPLATES, events::TEMPLATES, waivers::TEMPLATES, repairs::TEMPLATES];
+
 static TEMPLATES_BY_CODE: LazyLock<HashMap<&str, &Template>> = LazyLock::new(|| {
-    let all = rejections::TEMPLATES.iter().chain(events::TEMPLATES).chain(waivers::TEMPLATES);
+    let all = TEMPLATE_FILES.into_iter().flatten();
     all.map(|template| (template.code, template)).collect()
 });
 
@@ -163,8 +168,10 @@ mod tests {
 
     #[test]
     fn codes_are_unique_and_templates_use_only_their_parameters() {
-        let all = [rejections::TEMPLATES, events::TEMPLATES, waivers::TEMPLATES];
-        assert_eq!(TEMPLATES_BY_CODE.len(), all.iter().map(|it| it.len()).sum::<usize>());
+        assert_eq!(
+            TEMPLATES_BY_CODE.len(),
+            TEMPLATE_FILES.iter().map(|it| it.len()).sum::<usize>()
+        );
         for template in TEMPLATES_BY_CODE.values() {
             for name in placeholders(template.text) {
                 assert!(template.parameters.contains(&name.as_str()), "{}: {name}", template.code);

@@ -140,6 +140,6 @@ impl Rules for Change {
     }
 
     fn allowed_when_disk_full(&self) -> bool {
-        matches!(self, Self::Delete { .. } | Self::Revoke { .. })
+        matches!(self, Self::Put { .. } | Self::Delete { .. } | Self::Revoke { .. })
     }
 }

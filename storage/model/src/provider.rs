@@ -250,6 +250,6 @@ impl Rules for Change {
     }
 
     fn allowed_when_disk_full(&self) -> bool {
-        matches!(self, Self::Delete { .. } | Self::Checked(_))
+        matches!(self, Self::Delete { .. } | Self::Checked(_) | Self::LogIn(_))
     }
 }

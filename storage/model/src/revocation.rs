@@ -42,6 +42,6 @@ impl Rules for Change {
     }
 
     fn allowed_when_disk_full(&self) -> bool {
-        false
+        true
     }
 }

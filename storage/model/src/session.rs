@@ -66,6 +66,7 @@ impl Rules for Change {
     }
 
     fn allowed_when_disk_full(&self) -> bool {
-        matches!(self, Self::End { .. })
+        // An administrator must be able to sign in and free space.
+        true
     }
 }

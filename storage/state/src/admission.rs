@@ -4,18 +4,23 @@ use crate::apply::{Result, Work, cut, reject};
 use crate::event::{self, Borrowed, Draft};
 use crate::row::{self, StateError, at, rows};
 use crate::{evaluation, image};
+use kedge_artifact::time::Timestamp;
 use kedge_model::account::Account;
-use kedge_model::admission::{Answer, Change, Decision, Mode, Outcome, Rule, Webhook};
+use kedge_model::admission::{
+    Answer, Change, Decision, Mode, OldKey, OldKeys, Outcome, REGISTRATION_LEVEL, Registration,
+    Rule, Webhook,
+};
 use kedge_model::audit::RETENTION_SINCE;
 use kedge_model::event::EventLevel;
 use kedge_model::job::Priority;
 use kedge_model::limits::{
     ADMISSION_RULES_BYTES_MAX, ADMISSION_RULES_MAX, DECISIONS_MAX, ERROR_BYTES_MAX,
-    WEBHOOK_NAME_BYTES_MAX, WEBHOOKS_MAX,
+    WEBHOOK_NAME_BYTES_MAX, WEBHOOK_OLD_KEYS_MAX, WEBHOOK_REGISTRATION_BYTES_MAX, WEBHOOKS_MAX,
 };
 use kedge_model::message;
 use kedge_model::rejection::RejectionCode;
 use kedge_model::tokens::AccountName;
+use kedge_storage::keyspaces::{Key, Keyspace};
 use kedge_storage::kv::View;
 
 /// Service name of decision events.
@@ -28,6 +33,8 @@ const BREAKGLASS_REASON_BEFORE_10: &str = " lets everything pass";
 
 rows! {
     Webhook => Webhooks, 1, "webhook", [];
+    Registration => WebhookRegistrations, 1, "webhook registration", [];
+    OldKeys => WebhookOldKeys, 1, "old webhook keys", [];
 }
 
 pub fn get(
@@ -46,11 +53,42 @@ pub fn list(
     row::all(view, &at::webhooks(account))
 }
 
+fn registration_key(account: &AccountName, name: &str) -> Key {
+    Key::new(Keyspace::WebhookRegistrations).text(&account.0).text(name)
+}
+
+fn old_keys_key(account: &AccountName, name: &str) -> Key {
+    Key::new(Keyspace::WebhookOldKeys).text(&account.0).text(name)
+}
+
+pub fn registration(
+    view: &dyn View,
+    webhook: &Webhook,
+) -> std::result::Result<Option<Registration>, StateError> {
+    row::get(view, registration_key(&webhook.account, &webhook.name))
+}
+
+/// Returns the replaced keys that are still valid at `now`.
+pub fn old_keys(
+    view: &dyn View,
+    webhook: &Webhook,
+    now: Timestamp,
+) -> std::result::Result<Vec<OldKey>, StateError> {
+    let OldKeys(mut keys) =
+        row::get(view, old_keys_key(&webhook.account, &webhook.name))?.unwrap_or_default();
+    keys.retain(|key| now < key.expires_at);
+    Ok(keys)
+}
+
 pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> {
     match change {
         Change::Put { account, name, key_hash, rules, unmatched } => {
             check(name, rules)?;
             let known = get(&work.txn, account, name)?;
+            if key_hash.is_some() && work.knows(REGISTRATION_LEVEL) {
+                row::delete(&mut work.txn, old_keys_key(account, name))?;
+            }
+
             let key_hash = key_hash.or(known.as_ref().map(|known| known.key_hash));
             let Some(key_hash) = key_hash else { return missing(name) };
             if known.is_none()
@@ -75,7 +113,19 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
                 return missing(name);
             }
             row::delete(&mut work.txn, at::webhook(account, name))?;
+            if work.knows(REGISTRATION_LEVEL) {
+                row::delete(&mut work.txn, registration_key(account, name))?;
+                row::delete(&mut work.txn, old_keys_key(account, name))?;
+            }
             Ok(Answer::Done)
+        }
+        Change::PutRegistration { account, name, registration } => {
+            let Some(webhook) = get(&work.txn, account, name)? else { return missing(name) };
+            put_registration(work, webhook, registration)
+        }
+        Change::RotateKey { account, name, key_hash, old_key_s } => {
+            let Some(webhook) = get(&work.txn, account, name)? else { return missing(name) };
+            rotate_key(work, webhook, *key_hash, *old_key_s)
         }
         Change::Record(decisions) => record(work, decisions),
         Change::MarkAdmitted(verdicts) => {
@@ -87,6 +137,44 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
             Ok(Answer::Done)
         }
     }
+}
+
+fn put_registration(
+    work: &mut Work<'_, '_>,
+    webhook: Webhook,
+    registration: &Registration,
+) -> Result<Answer> {
+    let Registration { url, ca_base64, exempt, .. } = registration;
+    let exempt_bytes: usize = exempt.iter().map(|name| name.len() + size_of::<u64>()).sum();
+    if url.len() + ca_base64.len() + exempt_bytes > WEBHOOK_REGISTRATION_BYTES_MAX {
+        let text = message::webhook_registration_too_large(&WEBHOOK_REGISTRATION_BYTES_MAX);
+        return reject(RejectionCode::Limit, text);
+    }
+
+    row::put(&mut work.txn, registration_key(&webhook.account, &webhook.name), registration)?;
+    Ok(Answer::Webhook(webhook))
+}
+
+/// Keeps earlier keys too, because the output of the last rotation may never have been applied.
+fn rotate_key(
+    work: &mut Work<'_, '_>,
+    known: Webhook,
+    key_hash: [u8; 32],
+    old_key_s: u32,
+) -> Result<Answer> {
+    let mut keys = old_keys(&work.txn, &known, work.at())?;
+    if keys.len() >= WEBHOOK_OLD_KEYS_MAX {
+        let text = message::too_many_old_webhook_keys(&WEBHOOK_OLD_KEYS_MAX);
+        return reject(RejectionCode::Limit, text);
+    }
+
+    let expires_at = work.at().plus_ms(i64::from(old_key_s) * 1_000);
+    keys.push(OldKey { hash: known.key_hash, expires_at });
+    row::put(&mut work.txn, old_keys_key(&known.account, &known.name), &OldKeys(keys))?;
+
+    let webhook = Webhook { key_hash, last_updated: work.at(), ..known };
+    row::put(&mut work.txn, at::webhook(&webhook.account, &webhook.name), &webhook)?;
+    Ok(Answer::Webhook(webhook))
 }
 
 fn missing<T>(name: &str) -> Result<T> {

@@ -31,6 +31,7 @@ use kedge_model::inventory;
 use kedge_model::key;
 use kedge_model::lifecycle;
 use kedge_model::limits::{ATTEMPTS_MAX, AUDIT_TEXT_BYTES_MAX};
+use kedge_model::loss;
 use kedge_model::message;
 use kedge_model::notification;
 use kedge_model::own_role;
@@ -100,6 +101,18 @@ fn append(txn: &mut Txn<'_>, fact: RecordDraft<'_>) -> std::result::Result<(), S
         previous: previous.map_or([0; 32], |previous| *previous.hash().as_bytes()),
     };
     row::put(txn, at::audit_record(record.number), &record)
+}
+
+/// Records a change that the cluster made by itself.
+pub(crate) fn record_own(
+    work: &mut Work<'_, '_>,
+    account: &AccountName,
+    operation: &str,
+    subject: String,
+) -> Result<()> {
+    let origin = &Origin { operation: operation.to_owned(), ..Origin::default() };
+    let draft = RecordDraft { at: work.at(), user: "", account, origin, subject, outcome: "done" };
+    Ok(append(&mut work.txn, draft)?)
 }
 
 /// Records a requested change and its outcome.
@@ -217,7 +230,9 @@ fn of_signing_method(method: &SigningMethod) -> String {
 
 fn of_inventory(change: &inventory::Change) -> String {
     match change {
-        inventory::Change::Delete { cluster, .. } => cluster.clone(),
+        inventory::Change::Delete { cluster, .. } | inventory::Change::Amend { cluster, .. } => {
+            cluster.clone()
+        }
         inventory::Change::SetAnalysis { is_on, .. } => {
             format!("analysis of running images {}", if *is_on { "on" } else { "off" })
         }
@@ -227,21 +242,25 @@ fn of_inventory(change: &inventory::Change) -> String {
     }
 }
 
+fn of_admission(change: &admission::Change) -> String {
+    match change {
+        admission::Change::Put { name, .. }
+        | admission::Change::Delete { name, .. }
+        | admission::Change::PutRegistration { name, .. }
+        | admission::Change::RotateKey { name, .. } => format!("admission webhook {name}"),
+        admission::Change::Record(_)
+        | admission::Change::Analyze(_)
+        | admission::Change::MarkAdmitted(_) => String::new(),
+    }
+}
+
 fn subject_of(change: &Entity) -> String {
     match change {
-        Entity::Admission(
-            admission::Change::Put { name, .. } | admission::Change::Delete { name, .. },
-        ) => format!("admission webhook {name}"),
+        Entity::Admission(change) => of_admission(change),
         Entity::Reach(reach::Change::Put { entry, .. }) => entry.registry.clone(),
         Entity::Scan(scan::Change::Begin(scan::Scan { digest, .. })) => digest.to_string(),
         Entity::Inventory(change) => of_inventory(change),
-        Entity::Admission(
-            admission::Change::Record(_)
-            | admission::Change::Analyze(_)
-            | admission::Change::MarkAdmitted(_),
-        )
-        | Entity::Scan(scan::Change::End { .. })
-        | Entity::Integration(_) => String::new(),
+        Entity::Scan(scan::Change::End { .. }) | Entity::Integration(_) => String::new(),
         Entity::Role(
             role::Change::Grant { user, account, role, .. }
             | role::Change::Revoke { user, account, role },
@@ -283,6 +302,9 @@ fn subject_of(change: &Entity) -> String {
         Entity::OwnRole(_) | Entity::Group(_) | Entity::Reach(_) => String::new(),
         Entity::Lifecycle(lifecycle::Change::Delete { .. }) => String::new(),
         Entity::Notification(_) | Entity::Refresh(_) | Entity::Worker(_) => String::new(),
+        Entity::Loss(loss::Change::Drop(digest) | loss::Change::Forget(digest)) => {
+            digest.to_string()
+        }
         Entity::Verdict(_) | Entity::Ledger(_) | Entity::Ticket(_) => String::new(),
         Entity::Approval(_) | Entity::Build(_) | Entity::Waiver(_) => String::new(),
         Entity::Decision(_) | Entity::Triage(_) | Entity::FirstSeen(_) => String::new(),

@@ -34,24 +34,34 @@ fn of_kinds(
     for kind in kinds {
         match kind.blobs {
             Some(Blobs { of_all: Some(of_all), .. }) => digests.extend(of_all(view)?),
-            Some(Blobs { of_row, of_all: None }) => {
-                let prefix = Key::new(kind.keyspace).build();
-                let end = prefix_end(&prefix);
-                let mut start = prefix;
-                loop {
-                    let page = view.range(&start, end.as_deref(), false, PAGE)?;
-                    for (_, value) in &page {
-                        digests.extend(of_row(value)?);
-                    }
-                    let Some((last, _)) = page.last().filter(|_| page.len() == PAGE) else { break };
-                    // The smallest key after `last`.
-                    start = [&last[..], &[0]].concat();
-                }
-            }
+            Some(Blobs { of_row, of_all: None }) => each_row(view, kind.keyspace, |_, value| {
+                digests.extend(of_row(value)?);
+                Ok(())
+            })?,
             None => {}
         }
     }
     Ok(digests)
+}
+
+/// Passes the key and value of each row in a keyspace to `visit`.
+pub(crate) fn each_row(
+    view: &dyn View,
+    keyspace: Keyspace,
+    mut visit: impl FnMut(&[u8], &[u8]) -> Result<(), StateError>,
+) -> Result<(), StateError> {
+    let mut start = Key::new(keyspace).build();
+    let end = prefix_end(&start);
+    loop {
+        let page = view.range(&start, end.as_deref(), false, PAGE)?;
+        for (key, value) in &page {
+            visit(key, value)?;
+        }
+
+        let Some((last, _)) = page.last().filter(|_| page.len() == PAGE) else { return Ok(()) };
+        // The smallest key after `last`.
+        start = [&last[..], &[0]].concat();
+    }
 }
 
 /// Returns the blobs that one stored row references, for callers that read rows without a store.

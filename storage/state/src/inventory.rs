@@ -48,6 +48,14 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
         Change::Report { account, runtime, cluster, parts } => {
             report(work, (account, *runtime, cluster), parts)
         }
+        Change::Amend { account, runtime, cluster, part } => {
+            let key = at::inventory(account, *runtime, cluster, &part.namespace);
+            if let Some(known) = row::get::<Inventory>(&work.txn, key.clone())? {
+                let Part { document, container_count, .. } = *part;
+                row::put(&mut work.txn, key, &Inventory { document, container_count, ..known })?;
+            }
+            Ok(Answer::Done)
+        }
         Change::Delete { account, runtime, cluster, namespace } => {
             delete(work, (account, *runtime, cluster), namespace.as_deref())
         }

@@ -55,6 +55,7 @@ pub mod ledger;
 pub mod lifecycle;
 pub mod limited_user;
 pub mod listing;
+pub mod loss;
 pub mod node;
 pub mod notification;
 pub mod own_role;

@@ -10,6 +10,7 @@
 //! users therefore only records an event. The only notification without an event is for known
 //! exploited vulnerabilities in a new image.
 
+mod dropped;
 mod hold;
 mod incident;
 mod key;
@@ -68,6 +69,7 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
             row::delete(&mut work.txn, key::endpoint(account, id))?;
             // Pending deliveries to the endpoint are deleted when they become due.
             row::delete(&mut work.txn, key::state(account, id))?;
+            dropped::take(work, account, id)?;
             Ok(Answer::Done)
         }
         Change::SetKind { kind, is_enabled } => {

@@ -56,8 +56,9 @@ impl Notices {
             for version in changes.filter_map(|change| change.fixed.as_deref()) {
                 let key = self.key(&place.scope, &entry.package.name, version);
                 let known = self.fixes.entry(key).or_insert(number);
-                // The same build may be announced again. Use the earliest notice.
-                if published < self.ids[*known as usize].1 {
+                // The same build may be announced again. Use the earliest notice that has a date.
+                let earliest = self.ids[*known as usize].1;
+                if published.is_some_and(|at| earliest.is_none_or(|earliest| at < earliest)) {
                     *known = number;
                 }
             }
@@ -82,5 +83,32 @@ impl Notices {
             hasher.write_u8(0xff);
         }
         hasher.finish()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn a_dated_notice_is_preferred_in_either_order() {
+        let mut records =
+            [("USN-1-1", ""), ("USN-1-2", "2030-05-09T16:43:06Z")].map(|(id, date)| {
+                let affected = json!({"package": {"ecosystem": "Ubuntu:22.04:LTS", "name": "netty"},
+                "ranges": [{"type": "ECOSYSTEM", "events": [{"fixed": "1.0-2"}]}]});
+                json!({"id": id, "published": date, "affected": [affected]}).to_string()
+            });
+
+        for _ in 0..2 {
+            let mut notices = Notices::default();
+            for text in &records {
+                notices.add(&serde_json::from_str(text).unwrap());
+            }
+
+            let number = *notices.fixes.values().next().unwrap();
+            assert_eq!(notices.ids[number as usize].0, "USN-1-2");
+            records.reverse();
+        }
     }
 }

@@ -17,8 +17,9 @@ mod read;
 mod write;
 
 use crate::store::{LocalStore, StoreError};
+use crate::{Draft, open_file};
 use kedge_artifact::time::Timestamp;
-use kedge_feeds::dataset::{BuildError, DatasetError};
+use kedge_feeds::dataset::{BuildError, Dataset, DatasetError};
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -126,6 +127,26 @@ pub fn import(
     let manifest = read(file, keys, active.as_ref().filter(|_| !force || !is_full), &output.0)?;
     store.install_file(&output.0, force)?;
     Ok(manifest)
+}
+
+/// Opens the generation of an earlier export: an unsigned file, or a bundle that `key` has signed.
+/// `base` is the generation that a patch applies to. A bundle is extracted next to `out`.
+pub fn open_export(
+    file: &Path,
+    key: &PublicKey,
+    base: Option<&Dataset>,
+    out: &Path,
+) -> Result<Dataset, BundleError> {
+    let manifest = match inspect(file) {
+        Err(BundleError::NotABundle { .. }) => return Ok(open_file(file)?),
+        inspected => inspected?,
+    };
+
+    // The open file stays readable after its name is removed.
+    let extracted = Draft::next_to(out, Draft::PRIVATE).map_err(at(out))?;
+    let base = base.filter(|_| manifest.base.is_some());
+    read(file, std::slice::from_ref(key), base, extracted.path())?;
+    Ok(open_file(extracted.path())?)
 }
 
 /// A temporary file that is deleted on drop.

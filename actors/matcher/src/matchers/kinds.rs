@@ -171,6 +171,12 @@ pub fn is_same_name(kind: PackageKind, a: &str, b: &str) -> bool {
     of(kind).normalize(a) == of(kind).normalize(b)
 }
 
+/// Returns the scope of a language ecosystem's advisories.
+#[must_use]
+pub fn ecosystem_of(kind: PackageKind) -> Option<&'static Scope> {
+    of(kind).ecosystem()
+}
+
 /// The ecosystem scope of each package type.
 static ECOSYSTEMS: LazyLock<Vec<Option<Scope>>> = LazyLock::new(|| {
     let scope = |kind: &Kind| match kind.data {

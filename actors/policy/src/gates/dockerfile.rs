@@ -5,6 +5,7 @@ use crate::facts::DockerfileMode;
 use crate::items::Items;
 use crate::limits::DOCKERFILE_LINES_MAX;
 use crate::params::text_check;
+use std::collections::HashMap;
 
 const INSTRUCTIONS: &[&str] = &[
     "ADD",
@@ -88,7 +89,7 @@ pub const GATE: Gate = Gate {
             params: &[
                 Param {
                     name: "users",
-                    description: "User names.",
+                    description: "User names or IDs. root and 0 are equivalent, and the image's group is ignored.",
                     example: "root,docker",
                     required: true,
                     validator: Validator::List(Items::Names),
@@ -235,16 +236,66 @@ fn instruction(rule: &Rule<'_>, sink: &mut Sink<'_, '_>) -> Result<(), CannotEva
     Ok(())
 }
 
+/// Returns the user that the image runs as, as `USER[:GROUP]`. The Dockerfile counts only if the
+/// configuration is unknown, because neither an upload nor the history has to match the image.
+fn user_of_image(rule: &Rule<'_>) -> Result<Option<String>, CannotEvaluate> {
+    let or_root = |user: &str| if user.is_empty() { "root" } else { user }.to_owned();
+
+    let configured = rule.facts.dockerfile.and_then(|dockerfile| dockerfile.configured_user);
+    if let Some(user) = configured.filter(|_| !rule.facts.lacks_config()) {
+        return Ok(Some(or_root(user.trim())));
+    }
+
+    let Some(lines) = lines(rule)? else { return Ok(None) };
+    let user = last_user(&lines);
+    if user.contains('$') {
+        return Err(CannotEvaluate::because(
+            "the Dockerfile's user is a variable; import the image with its configuration",
+        ));
+    }
+    Ok(Some(or_root(user)))
+}
+
+/// Returns the user of the last build stage, or an empty text if only its base image could set one.
+fn last_user(lines: &[(String, String)]) -> &str {
+    let mut stages: HashMap<String, &str> = HashMap::new();
+    let mut stage = String::new();
+    let mut user = "";
+
+    for (word, line) in lines {
+        if word == "USER" {
+            user = line.trim_start_matches('[').split(']').next().unwrap_or("").trim();
+        } else if word == "FROM" {
+            stages.insert(stage, user);
+
+            let mut words = line.split_whitespace().filter(|word| !word.starts_with("--"));
+            let base = words.next().unwrap_or_default().to_lowercase();
+            user = stages.get(&base).copied().unwrap_or_default();
+            stage = words.nth(1).unwrap_or_default().to_lowercase();
+        }
+    }
+    user
+}
+
+/// Runtimes parse a numeric user as an integer, so `00` is also root.
+fn is_root(user: &str) -> bool {
+    user.is_empty() || user == "root" || user.parse::<i64>() == Ok(0)
+}
+
 fn effective_user(rule: &Rule<'_>, sink: &mut Sink<'_, '_>) -> Result<(), CannotEvaluate> {
     let users = rule.params.list("users");
     let kind = rule.need(rule.params.word("type"), "type")?;
-    let Some(lines) = lines(rule)? else { return Ok(()) };
-    let last = lines.iter().rev().find(|(word, _)| word == "USER");
-    let user = last
-        .map(|(_, line)| line.trim_start_matches('[').split(']').next().unwrap_or("").trim())
-        .filter(|user| !user.is_empty())
-        .unwrap_or("root");
-    let listed = users.contains(&user);
+    let Some(user) = user_of_image(rule)? else { return Ok(()) };
+
+    // The group does not matter: `0:1000` is root.
+    let name = user.split(':').next().unwrap_or_default();
+    let accounts = rule.facts.extras.map_or(&[][..], |extras| &extras.accounts);
+    let account = accounts.iter().find(|account| account.name == name);
+    let is_root = is_root(name) || account.is_some_and(|account| is_root(&account.uid));
+
+    let listed = users.contains(&user.as_str())
+        || users.contains(&name)
+        || (is_root && users.iter().any(|listed| ["root", "0"].contains(listed)));
     if kind == LIST_KINDS[0] && !listed {
         sink.fire(format!("User {user} found as effective user, which is not on the allowed list"));
     }
@@ -280,13 +331,30 @@ fn covers(token: &str, port: u64) -> bool {
     }
 }
 
+/// Returns the ports that the image exposes although the uploaded Dockerfile does not list them. A
+/// guessed Dockerfile already has them.
+fn inherited_ports<'a>(rule: &Rule<'a>, listed: &[Vec<&str>]) -> Vec<&'a str> {
+    let uploaded = rule.facts.dockerfile.filter(|it| it.mode == DockerfileMode::Actual);
+    let configured = uploaded.iter().flat_map(|dockerfile| dockerfile.configured_ports);
+    let mut ports: Vec<&str> = configured.filter_map(|port| port.split('/').next()).collect();
+
+    let is_listed = |port: u64| listed.iter().flatten().any(|token| covers(token, port));
+    ports.retain(|port| !port.parse().is_ok_and(is_listed));
+    ports.dedup();
+    ports
+}
+
 fn exposed_ports(rule: &Rule<'_>, sink: &mut Sink<'_, '_>) -> Result<(), CannotEvaluate> {
     let ports: Vec<u64> =
         rule.params.list("ports").iter().filter_map(|port| port.parse().ok()).collect();
     let denied = rule.need(rule.params.word("type"), "type")? == LIST_KINDS[1];
     let Some(lines) = lines(rule)? else { return Ok(()) };
-    for (_, line) in lines.iter().filter(|(word, _)| word == "EXPOSE") {
-        let tokens = exposed(line);
+
+    let instructions = lines.iter().filter(|(word, _)| word == "EXPOSE");
+    let mut groups: Vec<Vec<&str>> = instructions.map(|(_, line)| exposed(line)).collect();
+    groups.push(inherited_ports(rule, &groups));
+
+    for tokens in groups {
         if ports.contains(&0) {
             let list = if denied { "DENIEDPORTS" } else { "ALLOWEDPORTS" };
             if !tokens.is_empty() {

@@ -42,8 +42,8 @@ pub const GATE: Gate = Gate {
         },
         Trigger {
             name: "stale_feed_data",
-            description: "Fires when the advisory data for the image's distribution is stale. If the \
-                 image has no OS packages, checks the data for its other packages.",
+            description: "Fires when the advisory data for the image's distribution, or for any of \
+                 its other packages, is stale.",
             params: &[Param {
                 name: "max_days_since_sync",
                 description: "Maximum age of the data, in days.",
@@ -206,17 +206,16 @@ fn distro_coverage<'a>(rule: &Rule<'a>) -> Result<Option<Vec<&'a Coverage>>, Can
 fn stale_feed_data(rule: &Rule<'_>, sink: &mut Sink<'_, '_>) -> Result<(), CannotEvaluate> {
     let days = rule.need(rule.params.integer("max_days_since_sync"), "max_days_since_sync")?;
     let fresh = |part: &Coverage| part.fetched.is_some_and(|at| !older(rule, at, days));
-    let is_stale = match distro_coverage(rule)? {
-        Some(scopes) => scopes.is_empty() || !scopes.into_iter().all(fresh),
-        None => {
-            // An ecosystem without data is reported as a separate gap. It counts here only if no
-            // ecosystem has data.
-            let coverage = &matches(rule)?.coverage;
-            let is_old = |part: &Coverage| part.fetched.is_some() && !fresh(part);
-            coverage.iter().any(is_old) || !coverage.is_empty() && !coverage.iter().any(fresh)
-        }
+    let coverage = &matches(rule)?.coverage;
+    let has_old_data = coverage.iter().any(|part| part.fetched.is_some() && !fresh(part));
+    let lacks_data = match distro_coverage(rule)? {
+        Some(scopes) => scopes.is_empty() || scopes.iter().any(|part| part.fetched.is_none()),
+        // An ecosystem without data is reported as a separate gap. It counts here only if no
+        // ecosystem has data.
+        None => !coverage.is_empty() && coverage.iter().all(|part| part.fetched.is_none()),
     };
-    if is_stale {
+
+    if has_old_data || lacks_data {
         sink.fire(format!(
             "The vulnerability feed for this image distro is older than MAXAGE ({days}) days"
         ));

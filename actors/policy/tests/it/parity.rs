@@ -112,6 +112,23 @@ fn stale_feed_data_fires_without_os_packages() {
 }
 
 #[test]
+fn stale_feed_data_fires_for_a_language_feed_beside_os_packages() {
+    let mut image = image();
+    let stale = || Coverage {
+        scope: "npm".into(),
+        package_count: 1,
+        fetched: Some(at("2026-06-01T00:00:00Z")),
+    };
+    let count = |image: &Image| {
+        found(image, "vulnerabilities", "stale_feed_data", "max_days_since_sync=4").len()
+    };
+    assert_eq!(count(&image), 0);
+
+    image.matches.as_mut().unwrap().coverage.push(stale());
+    assert_eq!(count(&image), 1);
+}
+
+#[test]
 fn look_ahead_works_in_rules_and_mappings_from_cluster_version_10() {
     let in_rule = policy(&[rule("r", "files", "name_match", "STOP", "regex=(?!/etc).*")]);
     let evaluation = image().evaluate(&in_rule);

@@ -491,3 +491,59 @@ fn an_incomplete_analysis_shows_in_rules_that_rest_on_it() {
     assert!(evaluation.problems[1].details.contains("page 3 is missing"));
     assert_eq!(at(crate::common::NOW), evaluation.evaluated_at);
 }
+
+#[test]
+fn the_effective_user_comes_from_the_configuration_and_root_has_many_spellings() {
+    let mut image = image();
+    image.dockerfile = Some(("FROM scratch\nUSER app".into(), DockerfileMode::Actual));
+
+    for (user, is_root) in [
+        ("", true),
+        ("0", true),
+        ("00", true),
+        ("0:0", true),
+        ("root:staff", true),
+        ("1000:0", false),
+        ("rootless", false),
+    ] {
+        image.configured_user = Some(user);
+        let found = messages(&image, "dockerfile", "effective_user", "users=root;type=denylist");
+        assert_eq!(found.len(), usize::from(is_root), "{user:?}");
+    }
+}
+
+#[test]
+fn without_a_configuration_the_user_of_the_last_stage_counts() {
+    let mut image = image();
+
+    for (text, is_root) in [
+        ("FROM node AS build\nUSER node\nFROM debian", true),
+        ("FROM node AS build\nUSER node\nFROM --platform=linux/amd64 Build", false),
+        ("FROM node\nFROM debian\nUSER app", false),
+    ] {
+        image.dockerfile = Some((text.into(), DockerfileMode::Actual));
+        let found = messages(&image, "dockerfile", "effective_user", "users=root;type=denylist");
+        assert_eq!(found.len(), usize::from(is_root), "{text}");
+    }
+
+    image.dockerfile = Some(("FROM debian\nARG UID=0\nUSER ${UID}".into(), DockerfileMode::Actual));
+    let rule = crate::common::rule(
+        "r",
+        "dockerfile",
+        "effective_user",
+        "STOP",
+        "users=root;type=denylist",
+    );
+    assert!(!image.evaluate(&crate::common::policy(&[rule])).not_checked().is_empty());
+}
+
+#[test]
+fn an_uploaded_dockerfile_does_not_hide_the_ports_of_the_base_image() {
+    let mut image = image();
+    image.dockerfile = Some(("FROM sshd\nEXPOSE 80".into(), DockerfileMode::Actual));
+    image.configured_ports = vec!["22/tcp".into(), "80/tcp".into()];
+
+    let found = messages(&image, "dockerfile", "exposed_ports", "ports=22,80;type=denylist");
+    assert_eq!(found.len(), 2, "{found:?}");
+    assert!(found.iter().any(|message| message.contains("(22)")), "{found:?}");
+}

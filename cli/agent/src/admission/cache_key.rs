@@ -1,6 +1,7 @@
 //! Computes the cache key of a review. Reviews that differ only in fields that rules ignore, such
 //! as pod names, have the same key.
 
+use kedge_api::kedge::admission::runs_on_windows;
 use kedge_egress::signature::body_digest;
 use serde_json::Value;
 
@@ -48,6 +49,9 @@ fn append_fields(text: &mut String, at: &str, value: &Value, depth: usize) {
     }
     match value {
         Value::Object(map) => {
+            if runs_on_windows(map) {
+                line(text, at, &"windows".into());
+            }
             for (key, inner) in map {
                 let place = format!("{at}/{}", Value::from(key.as_str()));
                 match (key.as_str(), inner) {
@@ -103,6 +107,9 @@ mod tests {
         let mut labelled = pod("a", "x:1");
         labelled["metadata"]["labels"]["incident"] = "1".into();
         assert_ne!(first, of(&labelled, &Value::Null), "a rule may go by it");
+        let mut windows = pod("a", "x:1");
+        windows["spec"]["os"] = json!({"name": "windows"});
+        assert_ne!(first, of(&windows, &Value::Null));
         let images = |image: &str| {
             cache_key(
                 "/p",

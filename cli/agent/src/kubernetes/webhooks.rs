@@ -5,7 +5,7 @@
 //! the nodes do not accept that token as a key.
 
 use super::api::{Access, Api, Error};
-use crate::limits::WEBHOOK_LIST_INTERVAL;
+use crate::limits::{REPLACED_WEBHOOK_TTL, WEBHOOK_LIST_INTERVAL};
 use kedge_api::kedge::admission::{PATH_ANNOTATION, agent_token};
 use serde::Deserialize;
 use std::collections::HashMap;
@@ -29,11 +29,23 @@ struct Listing {
     result: Option<Result<(), Error>>,
 }
 
+struct NodePath {
+    path: String,
+    /// The first listing that no longer had the path.
+    replaced_at: Option<Instant>,
+}
+
+impl NodePath {
+    fn is_valid(&self) -> bool {
+        self.replaced_at.is_none_or(|at| at.elapsed() < REPLACED_WEBHOOK_TTL)
+    }
+}
+
 /// The webhooks that are registered in the cluster.
 pub struct Webhooks {
     api: Api,
     /// The paths at which the nodes serve the webhooks, by token.
-    paths: parking_lot::Mutex<HashMap<String, String>>,
+    paths: parking_lot::Mutex<HashMap<String, NodePath>>,
     /// Held while listing, so that waiting requests share one result.
     last_listing: tokio::sync::Mutex<Option<Listing>>,
 }
@@ -49,7 +61,8 @@ impl Webhooks {
     }
 
     fn known(&self, token: &str) -> Option<String> {
-        self.paths.lock().get(token).cloned()
+        let paths = self.paths.lock();
+        paths.get(token).filter(|known| known.is_valid()).map(|known| known.path.clone())
     }
 
     /// Returns the path at which the nodes serve the token's webhook. An unknown token triggers a
@@ -81,10 +94,20 @@ impl Webhooks {
         let take = |page: Vec<Configuration>| {
             let annotated =
                 page.into_iter().filter_map(|it| it.metadata.annotations?.remove(PATH_ANNOTATION));
-            paths.extend(annotated.map(|path| (agent_token(&path), path)));
+            paths.extend(
+                annotated.map(|path| (agent_token(&path), NodePath { path, replaced_at: None })),
+            );
         };
         self.api.list(RESOURCE, take).await?;
-        *self.paths.lock() = paths;
+
+        // After a key rotation, another API server or the mutating webhook may still send the old
+        // token. The nodes decide whether its key is valid.
+        let mut known = self.paths.lock();
+        for (token, mut old) in known.drain().filter(|(_, old)| old.is_valid()) {
+            old.replaced_at.get_or_insert_with(Instant::now);
+            paths.entry(token).or_insert(old);
+        }
+        *known = paths;
         Ok(())
     }
 }

@@ -1,18 +1,21 @@
 //! `kedgectl admission rule`.
 
+use super::changes::{self, Setting};
 use super::{Outcome, get, store};
 use crate::Session;
 use crate::exit::Failure;
 use crate::output::list::{Column, column};
 use clap::{Args, Subcommand, ValueEnum};
-use kedge_api::kedge::admission::AdmissionRule;
+use kedge_api::kedge::admission::{AdmissionRule, AdmissionWebhook};
 use kedge_client::Client;
 
-/// Add or delete a rule
+/// Add, change or delete a rule
 #[derive(Debug, Subcommand)]
 pub(crate) enum RuleCommand {
     /// Append a rule, or replace the rule with the same name
     Add(Box<AddArgs>),
+    /// Change a rule; omitted options are unchanged, and '' clears a selector or the policy
+    Set(Box<SetArgs>),
     /// Delete a rule
     Delete(DeleteArgs),
 }
@@ -41,7 +44,9 @@ pub(crate) enum Pin {
     On,
 }
 
-const OFF: &str = "off";
+fn word(value: impl ValueEnum) -> String {
+    value.to_possible_value().map(|it| it.get_name().to_owned()).unwrap_or_default()
+}
 
 /// Rule options. Patterns may contain *; a rule without selectors matches every image
 #[derive(Debug, Args)]
@@ -58,49 +63,76 @@ pub(crate) struct RuleArgs {
     /// Match only these images, as registry/repository:tag (repeatable)
     #[arg(long = "image", value_name = "PATTERN")]
     images: Vec<String>,
-    /// Requirement that an image must meet
-    #[arg(long, value_name = "MODE", default_value = "policy")]
-    mode: Mode,
+    /// Requirement that an image must meet (default: policy)
+    #[arg(long, value_name = "MODE")]
+    mode: Option<Mode>,
     /// ID of the policy to evaluate (default: the active policy)
     #[arg(long, value_name = "ID")]
     policy: Option<String>,
-    /// Action for images that fail the requirement
-    #[arg(long, value_name = "ACTION", default_value = "block")]
-    failed: Outcome,
+    /// Action for images that fail the requirement (default: block)
+    #[arg(long, value_name = "ACTION")]
+    failed: Option<Outcome>,
     /// Action when no result is available in time (default: same as --failed)
     #[arg(long, value_name = "ACTION")]
     unknown: Option<Outcome>,
-    /// Pin image tags in pods to the evaluated digest
-    #[arg(long, value_name = "MODE", num_args = 0..=1, default_value = "off", default_missing_value = "on", require_equals = true)]
-    pin: Pin,
+    /// Pin image tags in pods to the evaluated digest (default: off)
+    #[arg(long, value_name = "MODE", num_args = 0..=1, default_missing_value = "on", require_equals = true)]
+    pin: Option<Pin>,
 }
 
 impl RuleArgs {
+    /// Returns a new rule. The node applies the defaults.
     pub(super) fn read(self, name: String) -> AdmissionRule {
-        let mode = match self.mode {
-            Mode::Policy => "policy",
-            Mode::Analysis => "analysis",
-            Mode::Breakglass => "breakglass",
-            Mode::Audit => "audit",
-        };
-        let pin = match self.pin {
-            Pin::Off => OFF,
-            Pin::DryRun => "dry-run",
-            Pin::On => "on",
-        };
         AdmissionRule {
             name,
             namespaces: self.namespaces,
             labels: self.labels,
             service_accounts: self.service_accounts,
             images: self.images,
-            mode: Some(mode.to_owned()),
+            mode: self.mode.map(word),
             policy_id: self.policy,
-            failed: Some(self.failed.word()),
+            failed: self.failed.map(Outcome::word),
             unknown: self.unknown.map(Outcome::word),
-            pin: Some(pin.to_owned()),
+            pin: self.pin.map(word),
         }
     }
+
+    /// Changes only the given options.
+    fn apply(self, rule: &mut AdmissionRule) {
+        for (mut given, selector) in [
+            (self.namespaces, &mut rule.namespaces),
+            (self.labels, &mut rule.labels),
+            (self.service_accounts, &mut rule.service_accounts),
+            (self.images, &mut rule.images),
+        ] {
+            if !given.is_empty() {
+                given.retain(|pattern| !pattern.is_empty());
+                *selector = given;
+            }
+        }
+
+        // Enforcing a rule must not leave unknown images allowed, unless they were set separately.
+        let follows = self.failed == Some(Outcome::Block) && rule.unknown == rule.failed;
+        let unknown = self.unknown.or(self.failed.filter(|_| follows));
+        rule.unknown = unknown.map(Outcome::word).or(rule.unknown.take());
+        rule.failed = self.failed.map(Outcome::word).or(rule.failed.take());
+        rule.mode = self.mode.map(word).or(rule.mode.take());
+        rule.policy_id = self.policy.or(rule.policy_id.take());
+        rule.pin = self.pin.map(word).or(rule.pin.take());
+    }
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct SetArgs {
+    /// Webhook name
+    webhook: String,
+    /// Rule name
+    rule: String,
+    #[command(flatten)]
+    args: RuleArgs,
+    /// Move the rule before all others
+    #[arg(long)]
+    first: bool,
 }
 
 #[derive(Debug, Args)]
@@ -133,56 +165,110 @@ pub(super) async fn run(
         RuleCommand::Add(args) => {
             let AddArgs { webhook, rule, args, first } = *args;
             let known = get(client, &webhook).await?;
-            let mut rules = known.rules;
-            let had_pins = rules.iter().any(AdmissionRule::pins);
-            let place = rules.iter().position(|known| known.name == rule);
-            rules.retain(|known| known.name != rule);
-            let place = if first { 0 } else { place.unwrap_or(rules.len()) };
-            let added = args.read(rule.clone());
-            let enables_pinning = added.pins() && !had_pins;
-            rules.insert(place, added);
-            store(client, &webhook, rules, known.unmatched, false).await?;
-            session
-                .ui
-                .note(&format!("saved rule {rule} at position {} in webhook {webhook}", place + 1));
-            if enables_pinning {
-                let text = "pinning tags requires a mutating webhook; apply the manifest that \
-                     'kedgectl admission renew' prints";
-                session.ui.note(text);
+            save(session, client, &known, args.read(rule.clone()), first).await?;
+
+            if position(&known, &rule).is_ok() {
+                session.ui.note(
+                    "to change only some options of a rule, use 'kedgectl admission rule set'",
+                );
             }
         }
-        RuleCommand::Delete(args) => {
-            let known = get(client, &args.webhook).await?;
-            let (mut rules, name) = (known.rules, args.rule);
-            let before = rules.len();
-            rules.retain(|known| known.name != name);
-            if rules.len() == before {
-                let text = format!("webhook {} has no rule {name}", args.webhook);
-                return Err(Failure::usage(text));
-            }
-            store(client, &args.webhook, rules, known.unmatched, false).await?;
-            session.ui.note(&format!("deleted rule {name}"));
+        RuleCommand::Set(args) => {
+            let SetArgs { webhook, rule, args, first } = *args;
+            let known = get(client, &webhook).await?;
+
+            let mut rule = known.rules[position(&known, &rule)?].clone();
+            args.apply(&mut rule);
+            save(session, client, &known, rule, first).await?;
+        }
+        RuleCommand::Delete(DeleteArgs { webhook, rule }) => {
+            let mut known = get(client, &webhook).await?;
+            known.rules.remove(position(&known, &rule)?);
+
+            store(client, &webhook, known.rules, known.unmatched, false).await?;
+            session.ui.note(&format!("deleted rule {rule}"));
         }
     }
     Ok(())
 }
 
+fn position(webhook: &AdmissionWebhook, rule: &str) -> Result<usize, Failure> {
+    let index = webhook.rules.iter().position(|known| known.name == rule);
+    index.ok_or_else(|| Failure::usage(format!("webhook {} has no rule {rule}", webhook.name)))
+}
+
+/// Adds a rule or replaces the rule with its name, and reports the effect.
+async fn save(
+    session: &Session,
+    client: &Client,
+    known: &AdmissionWebhook,
+    rule: AdmissionRule,
+    is_first: bool,
+) -> Result<(), Failure> {
+    let webhook = &known.name;
+    let mut rules = known.rules.clone();
+    let old_index = position(known, &rule.name).ok();
+    let replaced = old_index.map(|index| rules.remove(index));
+
+    let index = if is_first { 0 } else { old_index.unwrap_or(rules.len()) };
+    rules.insert(index, rule);
+    let stored = store(client, webhook, rules, known.unmatched.clone(), false).await?;
+    let Some(saved) = stored.rules.get(index) else { return Ok(()) };
+
+    let place = index + 1;
+    session.ui.note(&format!("saved rule {} at position {place} in webhook {webhook}", saved.name));
+    if let Some(replaced) = replaced {
+        changes::report(session, &settings(&replaced), &settings(saved));
+    }
+    if let Some(earlier) = stored.rules[..index].iter().find(|rule| matches_everything(rule)) {
+        session.ui.warn(&format!(
+            "the rule never applies, because rule {} before it matches every image; pass --first",
+            earlier.name
+        ));
+    }
+    if saved.pins() && !known.rules.iter().any(AdmissionRule::pins) {
+        session.ui.note(&format!(
+            "pinning tags requires a mutating webhook; run: kedgectl admission renew {webhook} \
+             --keep-old-key 1h | kubectl apply -f -"
+        ));
+    }
+    Ok(())
+}
+
+fn matches_everything(rule: &AdmissionRule) -> bool {
+    [&rule.namespaces, &rule.labels, &rule.service_accounts, &rule.images]
+        .iter()
+        .all(|it| it.is_empty())
+}
+
+fn all(patterns: &[String]) -> String {
+    if patterns.is_empty() { "*".to_owned() } else { patterns.join(",") }
+}
+
+fn settings(rule: &AdmissionRule) -> [Setting; 9] {
+    [
+        ("namespace", all(&rule.namespaces)),
+        ("label", all(&rule.labels)),
+        ("service-account", all(&rule.service_accounts)),
+        ("image", all(&rule.images)),
+        ("mode", rule.mode.clone().unwrap_or_default()),
+        ("policy", rule.policy_id.clone().unwrap_or_else(|| "the active policy".to_owned())),
+        ("failed", rule.failed.clone().unwrap_or_default()),
+        ("unknown", rule.unknown.clone().unwrap_or_default()),
+        ("pin", rule.pin.clone().unwrap_or_default()),
+    ]
+}
+
 pub(super) fn columns() -> [Column<AdmissionRule>; 9] {
-    fn all(patterns: &[String]) -> String {
-        if patterns.is_empty() { "*".to_owned() } else { patterns.join(",") }
-    }
-    fn word(word: Option<&String>) -> String {
-        word.cloned().unwrap_or_default()
-    }
     [
         column("RULE", |row| row.name.as_str().into()),
         column("NAMESPACES", |row| all(&row.namespaces).into()),
         column("LABELS", |row| all(&row.labels).into()),
         column("SERVICE ACCOUNTS", |row| all(&row.service_accounts).into()),
         column("IMAGES", |row| all(&row.images).into()),
-        column("MODE", |row| word(row.mode.as_ref()).into()),
-        column("FAILED", |row| word(row.failed.as_ref()).into()),
-        column("UNKNOWN", |row| word(row.unknown.as_ref()).into()),
-        column("PIN", |row| word(row.pin.as_ref()).into()),
+        column("MODE", |row| row.mode.as_deref().unwrap_or_default().into()),
+        column("FAILED", |row| row.failed.as_deref().unwrap_or_default().into()),
+        column("UNKNOWN", |row| row.unknown.as_deref().unwrap_or_default().into()),
+        column("PIN", |row| row.pin.as_deref().unwrap_or_default().into()),
     ]
 }

@@ -175,6 +175,10 @@ pub(crate) struct ExportArgs {
     /// Sign with this Ed25519 key (PEM) and omit feeds whose license forbids redistribution
     #[arg(long, value_name = "FILE")]
     key: Option<PathBuf>,
+    /// Export only the changes since this earlier export, which the importing side must be using;
+    /// repeat it for a full export and its changes, oldest first
+    #[arg(long, value_name = "FILE", requires = "key")]
+    since: Vec<PathBuf>,
     #[command(flatten)]
     database: DatabaseFlags,
 }
@@ -185,7 +189,10 @@ pub(crate) async fn run(session: &Session, command: DbCommand) -> Result<Exit, F
         DbCommand::Update { args, export: file } => {
             let exit = update::run(session, &args, true).await?;
             let Some(file) = file.filter(|_| exit == Exit::Ok) else { return Ok(exit) };
-            export(session, &ExportArgs { file, key: None, database: args.database })
+            export(
+                session,
+                &ExportArgs { file, key: None, since: Vec::new(), database: args.database },
+            )
         }
         DbCommand::Check(args) => update::run(session, &args, false).await,
         DbCommand::Import(args) => import(session, &args),
@@ -300,10 +307,7 @@ fn export(session: &Session, args: &ExportArgs) -> Result<Exit, Failure> {
     let dataset = args.database.open_to_share(session)?;
     if let Some(path) = &args.key {
         let key = super::feed::signing_key(path)?;
-        let written = bundle::write(&dataset, None, &key, &args.file).map_err(Failure::error)?;
-        for feed in written.left_out {
-            session.ui.note(&format!("feed {} is omitted: {}", feed.name, feed.reason));
-        }
+        super::feed::sign(session, &dataset, &args.since, &key, &args.file)?;
         stage.done(
             "Exported",
             &format!("{}, signed with {}", args.file.display(), key.public().id()),

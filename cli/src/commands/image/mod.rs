@@ -363,7 +363,7 @@ fn warn_if_outdated(session: &Session, images: &[AnchoreImage]) {
 async fn running(client: &Client, digest: &str) -> String {
     let query = RunningQuery { image_digest: Some(digest.to_owned()), ..Default::default() };
     let list = client.call(ListRunningImages { query }).await;
-    let Ok(RunningImageList { images }) = list else { return String::new() };
+    let Ok(RunningImageList { images, .. }) = list else { return String::new() };
     let places = images.iter().map(|image| {
         let containers = text::count(image.container_count as usize, "container");
         format!("{containers} in {}", places(image))

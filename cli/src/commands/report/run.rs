@@ -3,6 +3,7 @@
 use super::Filters;
 use crate::Session;
 use crate::exit::{Exit, Failure};
+use crate::output::table::is_direction;
 use crate::output::{Spec, named};
 use crate::receive::receive;
 use crate::text;
@@ -122,7 +123,7 @@ pub(super) async fn write(
     let response = session.client()?.open(request).await?;
     let Some(path) = &output.file else {
         drop(stage);
-        return print(response).await;
+        return print(response, session.out.terminal).await;
     };
     let failed = |error: std::io::Error| Failure::file(path, &error);
     let mut draft = Draft::next_to(path, Draft::READABLE).map_err(failed)?;
@@ -137,7 +138,8 @@ fn written(path: &Path, count: u64) -> String {
     format!("{} ({})", path.display(), text::bytes(count))
 }
 
-async fn print(mut response: Response) -> Result<(), Failure> {
+async fn print(mut response: Response, is_terminal: bool) -> Result<(), Failure> {
+    let mut pending = Vec::new();
     loop {
         let chunk = response.chunk().await.map_err(|_| {
             let text = "the download was interrupted; the report is incomplete";
@@ -147,6 +149,36 @@ async fn print(mut response: Response) -> Result<(), Failure> {
         let Some(chunk) = chunk else {
             return stdout.flush().map_err(|error| Failure::output(&error));
         };
-        stdout.write_all(&chunk).map_err(|error| Failure::output(&error))?;
+
+        let written = if is_terminal {
+            pending.extend_from_slice(&chunk);
+            stdout.write_all(take_printable(&mut pending).as_bytes())
+        } else {
+            stdout.write_all(&chunk)
+        };
+        written.map_err(|error| Failure::output(&error))?;
+    }
+}
+
+/// Removes the complete characters from `bytes`, and returns them without terminal control codes.
+fn take_printable(bytes: &mut Vec<u8>) -> String {
+    let incomplete = bytes.utf8_chunks().last().map_or(0, |chunk| chunk.invalid().len());
+    let complete: Vec<u8> = bytes.drain(..bytes.len() - incomplete).collect();
+
+    let is_unsafe = |c: char| (c.is_control() && !matches!(c, '\n' | '\t')) || is_direction(c);
+    String::from_utf8_lossy(&complete).replace('\r', "").replace(is_unsafe, "\u{fffd}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_terminal_gets_no_control_codes_even_across_chunks() {
+        let mut pending = b"a\x1b]0;x\x07\r\n\xc2".to_vec();
+        assert_eq!(take_printable(&mut pending), "a\u{fffd}]0;x\u{fffd}\n");
+
+        pending.extend(b"\x9b2J \xc3\xa4");
+        assert_eq!(take_printable(&mut pending), "\u{fffd}2J ä");
     }
 }

@@ -101,7 +101,15 @@ impl<'a> Subject<'a> {
         let config = analysis.and_then(|analysis| analysis.image_config.as_ref());
         let text = config.map(|it| dockerfile::guess(&it.history, &it.exposed_ports));
         let runs = config.map(|it| dockerfile::runs(&it.history)).unwrap_or_default();
-        let guessed = |text| Dockerfile { text, mode: DockerfileMode::Guessed, runs: &runs };
+        let configured_user = config.map(|it| it.user.as_str());
+        let configured_ports = config.map_or(&[][..], |it| &it.exposed_ports);
+        let guessed = |text| Dockerfile {
+            text,
+            mode: DockerfileMode::Guessed,
+            runs: &runs,
+            configured_user,
+            configured_ports,
+        };
 
         let details = ImageDetails {
             id: sbom.target.config.as_ref(),

@@ -9,6 +9,7 @@ use crate::not_checked::repeats_gap;
 use crate::output::table::{Cell, Table, Tone, plain};
 use crate::output::{Out, Spec, named, plan, pretty};
 use kedge_api::kedge::findings::convert::{fix_word, weight_word};
+use kedge_api::kedge::fix_plan::escape_markdown;
 use kedge_api::kedge::fix_plan::{FixPlan, PlanVerdict};
 use kedge_artifact::advisory::{Scope, SeverityRank};
 use kedge_artifact::extras::{State, analyzer};
@@ -270,7 +271,7 @@ impl Outcome<'_> {
             text.push('\n');
         }
         for line in self.summary().lines() {
-            text.push_str(&format!("{line}\n\n"));
+            text.push_str(&format!("{}\n\n", escape_markdown(line)));
         }
         text
     }

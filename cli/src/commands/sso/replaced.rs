@@ -13,7 +13,7 @@ pub(super) fn warning(previous: &IdentityProvider, current: &IdentityProvider) -
     let (name, flags) = (&current.name, dropped.join(" "));
     (!dropped.is_empty()).then(|| {
         format!(
-            "replacing {name} dropped earlier settings, so users may lose access; to restore them, \
+            "replacing {name} dropped earlier settings, so users may gain or lose access; to restore them, \
              run: kedgectl sso update {name} {flags}"
         )
     })

@@ -1,7 +1,7 @@
 //! `kedgectl system backup`.
 
 use super::passphrase::{PassphraseArgs, passphrase};
-use super::verify;
+use super::{repair, verify};
 use crate::Session;
 use crate::exit::Failure;
 use crate::receive::receive;
@@ -10,10 +10,14 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use kedge_api::anchore::users::Secret;
 use kedge_api::kedge::backup::{BACKUP_BODY_BYTES_MAX, BackupBase, BackupRequest, CreateBackup};
+use kedge_artifact::digest::Digest;
 use kedge_backup::Contents;
-use kedge_client::Request;
+use kedge_client::{Error, Request};
 use kedge_fetch::Draft;
 use std::path::{Path, PathBuf};
+
+/// Owners that are named for each lost document.
+const OWNERS_MAX: usize = 3;
 
 const BACKUP_HELP: &str = "\
 The backup is consistent at one log index, encrypted with the passphrase, and verified after it is
@@ -43,11 +47,16 @@ pub(super) async fn run(session: &Session, args: BackupArgs) -> Result<(), Failu
         None => None,
         Some(base) => Some(base_of(session, base, &text).await?),
     };
-    let request = BackupRequest { passphrase: Secret::new(text.clone()), base };
+    let request =
+        BackupRequest { passphrase: Secret::new(text.clone()), base, allow_incomplete: true };
     let failed = |error: std::io::Error| Failure::file(path, &error);
     let mut draft = Draft::next_to(path, Draft::PRIVATE).map_err(failed)?;
-    let contents = write(session, &request, &mut draft, path, &text).await?;
+    let contents = write(session, request, &mut draft, path, &text).await?;
     draft.publish_new().map_err(failed)?;
+    if !contents.lost.is_empty() {
+        return Err(report_incomplete(session, path, &contents).await);
+    }
+
     let size = std::fs::metadata(path).map_or(0, |metadata| metadata.len());
     session.ui.finished(
         "Backed up",
@@ -60,6 +69,20 @@ pub(super) async fn run(session: &Session, args: BackupArgs) -> Result<(), Failu
         ),
     );
     Ok(())
+}
+
+async fn report_incomplete(session: &Session, path: &Path, contents: &Contents) -> Failure {
+    let listed = async { repair::list(&session.client()?).await };
+    let known = listed.await.unwrap_or_default();
+
+    for digest in contents.lost.iter().copied().map(Digest::from_bytes) {
+        let owners = known.iter().filter(|it| it.digest == digest).flat_map(|it| &it.owners);
+        let names: Vec<&str> = owners.map(|owner| owner.object.as_str()).take(OWNERS_MAX).collect();
+        session.ui.warn(&format!("lost document {}: {}", digest.short(), names.join(", ")));
+    }
+    verify::incomplete(path, contents).hint(
+        "the file has all other data; keep your earlier backups, and run 'kedgectl system repair'",
+    )
 }
 
 async fn base_of(session: &Session, path: &Path, text: &str) -> Result<BackupBase, Failure> {
@@ -80,14 +103,24 @@ async fn base_of(session: &Session, path: &Path, text: &str) -> Result<BackupBas
 /// Streams the backup to a file and reads it back, so a truncated stream never looks complete.
 async fn write(
     session: &Session,
-    request: &BackupRequest,
+    mut request: BackupRequest,
     draft: &mut Draft,
     path: &Path,
     text: &str,
 ) -> Result<Contents, Failure> {
     let client = session.client()?;
     let stage = session.ui.stage("Backing up");
-    let response = client.download(Request::new(CreateBackup {}).with_json(request)?).await?;
+    let start = async |request: &BackupRequest| {
+        client.download(Request::new(CreateBackup {}).with_json(request)?).await
+    };
+    let response = match start(&request).await {
+        // Older nodes reject the field.
+        Err(Error::Refused(refusal)) if refusal.message.contains("allow_incomplete") => {
+            request.allow_incomplete = false;
+            start(&request).await?
+        }
+        started => started?,
+    };
     receive(response, &mut *draft, path, &stage, "backup").await?;
     drop(stage);
     verify::contents_of_draft(session, draft.path(), path, text).await

@@ -56,6 +56,8 @@ fn columns() -> [Column<ScheduledBackup>; 5] {
         column("SIZE", |row| text::bytes(row.bytes).into()),
         column("RESTORE TESTED", |row| text::time_or(row.restored_at, "never").into()),
         column("TYPE", |row| match (&row.base, row.base_missing) {
+            (None, _) if row.incomplete => "full, incomplete".into(),
+            (Some(_), false) if row.incomplete => "incremental, incomplete".into(),
             (None, _) => "full".into(),
             (Some(_), false) => "incremental".into(),
             (Some(_), true) => "incremental, base missing".into(),

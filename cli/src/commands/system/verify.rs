@@ -73,7 +73,20 @@ pub(super) async fn run(session: &Session, args: VerifyArgs) -> Result<(), Failu
     let rows: Vec<BackupSummary> =
         args.files.iter().zip(&all).map(|(path, contents)| verified(path, contents)).collect();
     args.output.list(session.out, "BackupList", &rows, &columns())?;
-    check_chain(session, &all, &args.files)
+    check_chain(session, &all, &args.files)?;
+
+    match args.files.iter().zip(&all).find(|(_, contents)| !contents.lost.is_empty()) {
+        Some((path, contents)) => {
+            Err(incomplete(path, contents).hint("it can be restored without them"))
+        }
+        None => Ok(()),
+    }
+}
+
+pub(super) fn incomplete(path: &Path, contents: &Contents) -> Failure {
+    let count = text::count(contents.lost.len(), "lost document");
+    Failure::error(format!("{} is incomplete: it lacks {count}", path.display()))
+        .code("backup_incomplete")
 }
 
 /// Checks that several files form a complete chain. A single incremental backup is valid but cannot

@@ -136,11 +136,11 @@ async fn a_missing_blob_is_reported_immediately() {
     let digest = BlobDigest::of(b"never stored");
     let began = tokio::time::Instant::now();
     let error = world.node(ONE).get(&digest).await.unwrap_err();
-    assert!(matches!(error, GetBlobError::Unavailable { .. }), "{error}");
+    assert!(matches!(error, GetBlobError::Lost { .. }), "{error}");
     assert!(began.elapsed().is_zero());
     let alone = World::new(1);
     let error = alone.node(ONE).ensure(&digest).await.unwrap_err();
-    assert!(matches!(error, GetBlobError::Unavailable { .. }), "{error}");
+    assert!(matches!(error, GetBlobError::Lost { .. }), "{error}");
     let error = alone.node(ONE).get(&digest).await.unwrap_err();
     assert!(matches!(error, GetBlobError::Local(_)), "{error}");
 }

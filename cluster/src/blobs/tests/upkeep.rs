@@ -183,8 +183,11 @@ async fn blobs_used_by_every_node_are_stored_on_every_node() {
     let world = World::new(5);
     let bytes = content(1, 2 * PIECE_BYTES_MAX);
     let digest = world.node(ONE).put(bytes).await.unwrap();
-    *world.state.named.lock().unwrap() =
-        ReferencedBlobs { all: [digest].into(), everywhere: [digest].into() };
+    *world.state.named.lock().unwrap() = ReferencedBlobs {
+        dropped: Default::default(),
+        all: [digest].into(),
+        everywhere: [digest].into(),
+    };
     for node in &world.nodes {
         world.node(*node).repair(&world.references()).await.unwrap();
         world.age(*node, &digest);

@@ -226,7 +226,9 @@ async fn an_unreferenced_blob_is_retained_until_it_is_backed_up() {
     // Old enough to be collected immediately.
     stored.set_modified(SystemTime::UNIX_EPOCH).unwrap();
     let out = Saboteur { out: File::create(&file).unwrap(), node: old.clone(), blob, done: false };
-    backup(&old, Backup { passphrase: passphrase(), base: None }, out).await.unwrap();
+    backup(&old, Backup { passphrase: passphrase(), base: None, may_be_incomplete: false }, out)
+        .await
+        .unwrap();
     stop(old).await;
     restore_to(&[file], &new_dir).unwrap();
     let new = start(small(&new_dir)).await;
@@ -258,7 +260,7 @@ async fn a_receiver_that_goes_away_ends_the_backup() {
     let node = node(&dir.path().join("old"), 1).await;
     let (writer, mut pieces) = kedge_cluster::offline::backup::pieces(1);
     let handle = node.clone();
-    let what = Backup { passphrase: passphrase(), base: None };
+    let what = Backup { passphrase: passphrase(), base: None, may_be_incomplete: false };
     let running = tokio::spawn(async move { backup(&handle, what, writer).await });
     assert!(pieces.recv().await.unwrap().starts_with(b"KEDGEBAK"));
     drop(pieces);

@@ -106,7 +106,9 @@ pub(super) async fn document(node: &Handle, id: &str) -> Vec<u8> {
 
 pub(super) async fn back_up(node: &Handle, base: Option<Base>, to: &Path) -> BackupSummary {
     let file = File::create(to).unwrap();
-    backup(node, Backup { passphrase: passphrase(), base }, file).await.unwrap()
+    backup(node, Backup { passphrase: passphrase(), base, may_be_incomplete: false }, file)
+        .await
+        .unwrap()
 }
 
 pub(super) fn contents(file: &Path) -> Contents {

@@ -276,7 +276,9 @@ pub struct SourceImportMetadata {
     pub revision: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub change_author: Option<String>,
-    /// The uploaded documents. Has no effect in a single-request import, which includes the SBOM.
+    /// The uploaded documents. Omit it in a single-request import, which includes the SBOM.
+    #[serde(default)]
+    #[cfg_attr(test, schema(required = true))]
     pub contents: SourceImportContents,
 }
 

@@ -7,12 +7,14 @@
 mod address;
 mod manifest;
 mod review;
+mod windows;
 
 pub use address::{
     AGENT_ROOT, KEY_IN_HEADER, PATH_ANNOTATION, ROOT, WebhookAddress, agent_path, agent_token,
 };
-pub use manifest::{ManifestOptions, TIMEOUT_S_MAX, is_namespace};
+pub use manifest::ManifestOptions;
 pub use review::{ParsedReview, REVIEW_TREE_BYTES_MAX, parse_review};
+pub use windows::runs_on_windows;
 
 use crate::anchore::users::Secret;
 use crate::routes::Access::{InAccount, Open};
@@ -37,7 +39,20 @@ operations! {
 
     /// Create an admission webhook or replace its rules
     PutAdmissionWebhook: PUT "/kedge/v1/admission/{webhook}", InAccount(Permission::UpdatePolicy),
-        path(webhook: String), query: PutWebhookQuery, body: AdmissionRules => AdmissionWebhook;
+        path(webhook: String), query: PutWebhookQuery, body: AdmissionRules => AdmissionWebhook,
+        .read_only(&[
+            "name", "account_name", "registration", "old_keys_expire_at", "created_at", "last_updated",
+        ]);
+
+    /// Store the options of a webhook's Kubernetes configuration, for the next key rotation
+    PutAdmissionRegistration: PUT "/kedge/v1/admission/{webhook}/registration",
+        InAccount(Permission::UpdatePolicy),
+        path(webhook: String), body: ManifestOptions => AdmissionWebhook;
+
+    /// Rotate a webhook's key, and accept the current key for a limited time
+    RotateAdmissionKey: POST "/kedge/v1/admission/{webhook}/keys",
+        InAccount(Permission::UpdatePolicy),
+        path(webhook: String), body: KeyRotation => AdmissionWebhook;
 
     /// Delete an admission webhook and invalidate its URL
     DeleteAdmissionWebhook: DELETE "/kedge/v1/admission/{webhook}",
@@ -69,6 +84,15 @@ pub struct PutWebhookQuery {
     /// Rotate the webhook's key. The previous URL stops working.
     #[serde(deserialize_with = "crate::query::flag")]
     pub renew: Option<bool>,
+}
+
+/// Body of `POST /kedge/v1/admission/{webhook}/keys`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
+#[serde(deny_unknown_fields)]
+pub struct KeyRotation {
+    /// How long the current key stays valid, at most seven days.
+    pub keep_old_key_seconds: u32,
 }
 
 /// Query of an admission request from Kubernetes.
@@ -153,6 +177,12 @@ pub struct AdmissionWebhook {
     pub rules: Vec<AdmissionRule>,
     /// Action for images that match no rule.
     pub unmatched: String,
+    /// The options of the Kubernetes configuration that was last generated.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub registration: Option<ManifestOptions>,
+    /// The time until which each replaced key is still accepted, oldest key first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub old_keys_expire_at: Vec<Timestamp>,
     pub created_at: Timestamp,
     pub last_updated: Timestamp,
 }

@@ -56,6 +56,9 @@ pub struct ScheduledBackup {
     /// Whether `base` is missing from the destination.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub base_missing: bool,
+    /// Whether the backup lacks documents that no node had.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub incomplete: bool,
 }
 
 /// Response of `/kedge/v1/system/backups`.
@@ -88,6 +91,10 @@ pub struct BackupRequest {
     /// Base for an incremental backup. The new backup omits the blobs that the base already has.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub base: Option<BackupBase>,
+    /// Continue without the documents that no node has, instead of aborting. The file then lists
+    /// them, and the client must check for that.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub allow_incomplete: bool,
 }
 
 /// An earlier backup.

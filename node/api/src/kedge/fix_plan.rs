@@ -2,6 +2,8 @@
 
 mod markdown;
 
+pub use markdown::escape as escape_markdown;
+
 use super::findings::NotChecked;
 use super::summary::FindingCounts;
 use crate::routes::Access::InAccount;

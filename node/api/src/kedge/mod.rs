@@ -30,6 +30,7 @@ pub mod parameters;
 pub mod policies;
 pub mod providers;
 pub mod registries;
+pub mod repairs;
 pub mod reports;
 pub mod repositories;
 pub mod retention;
@@ -80,6 +81,7 @@ join_operations!(
     jobs,
     cluster,
     backup,
+    repairs,
     support,
     parameters,
     users,

@@ -27,7 +27,10 @@ operations! {
     PutIdentityProvider: PUT "/kedge/v1/identity-providers/{provider}",
         InSystem(Permission::UpdateSystemConfig),
         path(provider: String), query: ValidateQuery, body: IdentityProviderRequest
-        => IdentityProvider;
+        => IdentityProvider,
+        .read_only(&[
+            "name", "has_secret", "redirect_url", "warnings", "created_at", "last_updated",
+        ]);
 
     /// Delete an identity provider and all its users
     DeleteIdentityProvider: DELETE "/kedge/v1/identity-providers/{provider}",

@@ -31,7 +31,8 @@ operations! {
 
     /// Create or update a custom role
     PutRole: PUT "/kedge/v1/roles/{role_name}", InSystem(Permission::ManageRoles),
-        path(role_name: String), body: RoleRequest => RoleReport;
+        path(role_name: String), body: RoleRequest => RoleReport,
+        .read_only(&["name"]);
 
     /// Delete a custom role and revoke it from all users
     DeleteRole: DELETE "/kedge/v1/roles/{role_name}", InSystem(Permission::ManageRoles),

@@ -65,6 +65,9 @@ pub struct RunningQuery {
 pub struct RunningImageList {
     /// Images, sorted by container count in descending order.
     pub images: Vec<RunningImage>,
+    /// Reasons why images may be missing.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// A running image.

@@ -132,7 +132,8 @@ pub struct SearchVulnerabilitiesQuery {
     pub id: Vec<String>,
     /// Package name, as spelled in the scope. Has no effect if `purl` is set.
     pub package: Option<String>,
-    /// Package URL. Only the package name is matched; the type and version are ignored.
+    /// Package URL. Its type selects the ecosystem or distribution. If it has a version, only the
+    /// advisories that affect this version are returned.
     pub purl: Option<String>,
     /// Filter by scope: `debian:12`, or `debian` for all releases.
     pub scope: Option<String>,

@@ -23,7 +23,8 @@ operations! {
 
     /// Add or replace a trusted signer
     PutSigner: PUT "/kedge/v1/signers/{signer}", InAccount(Permission::UpdatePolicy),
-        path(signer: String), body: SignerSettings => Signer;
+        path(signer: String), body: SignerSettings => Signer,
+        .read_only(&["name", "fingerprint", "last_updated", "updated_by", "pending_approval"]);
 
     /// Delete a trusted signer; its signatures are no longer verified
     DeleteSigner: DELETE "/kedge/v1/signers/{signer}", InAccount(Permission::UpdatePolicy),

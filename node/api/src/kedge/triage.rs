@@ -25,7 +25,8 @@ operations! {
 
     /// Save a view, replacing any view with the same name
     PutView: PUT "/kedge/v1/views/{name}", InAccount(Permission::CreateVulnAnnotation),
-        path(name: String), body: ViewRequest => SavedView;
+        path(name: String), body: ViewRequest => SavedView,
+        .read_only(&["name", "updated_by", "updated_at"]);
 
     /// Delete a saved view
     DeleteView: DELETE "/kedge/v1/views/{name}", InAccount(Permission::CreateVulnAnnotation),

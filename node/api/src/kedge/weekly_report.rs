@@ -31,7 +31,8 @@ operations! {
 
     /// Set the schedule and recipients of the weekly report
     PutWeeklyEmail: PUT "/kedge/v1/weekly-report/email", InAccount(Permission::UpdateReports),
-        body: WeeklyEmailRequest => WeeklyEmail;
+        body: WeeklyEmailRequest => WeeklyEmail,
+        .read_only(&["next_at", "deliveries"]);
 
     /// Stop sending the weekly report, and delete its delivery history
     DeleteWeeklyEmail: DELETE "/kedge/v1/weekly-report/email", InAccount(Permission::UpdateReports),

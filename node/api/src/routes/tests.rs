@@ -173,6 +173,7 @@ fn changes_accept_an_idempotency_key_unless_request_or_response_is_large() {
             "put_image_stig",
             "import_feeds",
             "create_backup",
+            "restore_document",
             "begin_session",
             "begin_sign_on",
             "finish_sign_on",

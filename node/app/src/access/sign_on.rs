@@ -233,24 +233,31 @@ pub(super) async fn authenticate_ldap(
     let secret = Secret::new(password.to_owned());
     let revisions = directories.iter().map(|(it, _)| format!("{}@{}", it.name, it.last_updated.0));
     let revision = revisions.collect::<Vec<_>>().join(" ");
+    let mut last_error = None;
     let authenticate = async {
-        let mut last_error = None;
+        let mut is_rejected = false;
         for (provider, directory) in directories {
             match directory.log_in(name, &secret).await {
                 Ok(person) => {
                     let verified = VerifiedUser { person, token: None, request: None };
                     return admit(cx, &provider, verified).await.map(Some);
                 }
-                Err(Error::WrongPassword) => {}
+                Err(Error::WrongPassword) => is_rejected = true,
                 Err(error) => last_error = Some(provider_error(error)),
             }
         }
-        last_error.map_or(Ok(None), Err)
+        // A rejected password counts toward the backoff, even if another directory is down.
+        last_error.take_if(|_| !is_rejected).map_or(Ok(None), Err)
     };
     let source = source.map(network);
     let admitted =
-        cx.access.passwords.check_external(name, password, &revision, source, authenticate).await?;
-    if let Some(identity) = admitted {
+        cx.access.passwords.check_external(name, password, &revision, source, authenticate).await;
+
+    // The unavailable directory might have accepted the password.
+    if let (Err(AppError::Unauthenticated), Some(outage)) = (&admitted, last_error) {
+        return Err(outage);
+    }
+    if let Some(identity) = admitted? {
         return Ok(identity);
     }
     // The login was cached.

@@ -132,6 +132,11 @@ pub(crate) const EVENT_TYPES: &[EventType] = &[
         "A notification could not be delivered",
     ),
     event(
+        "user.notification.messages.dropped",
+        "notification_endpoint",
+        "A notification endpoint missed messages during an outage",
+    ),
+    event(
         "user.policy.active.content_change",
         "policy",
         "The content of the active policy changed",

@@ -20,7 +20,9 @@ use crate::assets::images::anchore::analysis_status;
 use crate::error::AppError;
 use crate::handler::{Handlers, Request, Response};
 use crate::identity::{Identity, Need};
-use crate::limits::{STREAM_JOURNAL_ENTRIES_MAX, STREAM_KEEP_ALIVE_INTERVAL};
+use crate::limits::{
+    STREAM_CHECK_INTERVAL, STREAM_JOURNAL_ENTRIES_MAX, STREAM_KEEP_ALIVE_INTERVAL,
+};
 use crate::system::jobs::kedge::job;
 use crate::system::probes;
 use bytes::Bytes;
@@ -276,6 +278,8 @@ pub(crate) struct EventStream {
     count: watch::Receiver<u64>,
     /// The version of the users and accounts at the last check of the credentials.
     caller_changes: u64,
+    /// The time of that check. Sessions and keys also expire without a state change.
+    checked_at: Instant,
     _slot: Slot,
 }
 
@@ -311,6 +315,7 @@ impl EventStream {
         drop(buffer);
         Ok(Self {
             caller_changes: cx.handle().caller_changes(),
+            checked_at: Instant::now(),
             cx: cx.clone(),
             identity,
             account,
@@ -344,8 +349,6 @@ impl EventStream {
                 Ok(Ok(())) => {}
                 Ok(Err(_)) => return None,
                 Err(_) => {
-                    // Force a check, because a session can expire without a state change.
-                    self.caller_changes = 0;
                     return self.may_continue().await.then_some((None, Update::KeepAlive));
                 }
             }
@@ -354,10 +357,12 @@ impl EventStream {
 
     async fn may_continue(&mut self) -> bool {
         let changes = self.cx.handle().caller_changes();
-        if changes == self.caller_changes {
-            return true;
+        if changes == self.caller_changes && self.checked_at.elapsed() < STREAM_CHECK_INTERVAL {
+            return self.has_permission();
         }
+
         self.caller_changes = changes;
+        self.checked_at = Instant::now();
         // If the check fails with an error, the stream ends and the client reconnects.
         let is_same_account =
             self.cx.account_key(&self.account.name).is_ok_and(|key| key == self.account);
@@ -366,7 +371,7 @@ impl EventStream {
 
     /// Checks the credentials and the permission again. This does not count as session activity.
     async fn is_authorized(&self) -> Result<bool, AppError> {
-        let (cx, caller) = (&self.cx, &self.identity);
+        let cx = &self.cx;
         let is_authenticated = match &self.credentials {
             Credentials::Session(cookie) => match sessions::session(cx, cookie)? {
                 Some(session) => authentication::login(cx, &session.user)?
@@ -377,8 +382,13 @@ impl EventStream {
                 logins::log_in(cx, &self.credentials, self.address).await.is_ok()
             }
         };
-        let need = Need::In(caller.account.clone(), Permission::ListImages);
-        Ok(is_authenticated && cx.authorize(caller, &need).is_ok())
+        Ok(is_authenticated && self.has_permission())
+    }
+
+    /// A role can expire at any time.
+    fn has_permission(&self) -> bool {
+        let need = Need::In(self.identity.account.clone(), Permission::ListImages);
+        self.cx.authorize(&self.identity, &need).is_ok()
     }
 
     /// Returns the next journal entry of any account.

@@ -6,6 +6,7 @@ use crate::error::AppError;
 use crate::findings::list::{Reader, UPDATING, to_finding_counts, to_kind};
 use crate::handler::Handlers;
 use crate::identity::Identity;
+use crate::runtime::inventory::running::placement_warning;
 use kedge_actors::estate::StoredVerdict;
 use kedge_actors::estate::finding_list::{
     Asset, AssetFilter, AssetKind, AssetReader, AssetRisk, AssetState, FindingFilter, Progress,
@@ -151,6 +152,7 @@ async fn list_assets(
             row.verdict_outdated = evaluator.is_outdated(&current, snapshot, &names).await;
         }
     }
+    page.warnings.extend(placement_warning(cx, &caller.account).await?);
     Ok(page)
 }
 

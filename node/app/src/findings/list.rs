@@ -9,6 +9,7 @@ use crate::assets::list::to_verdict;
 use crate::error::AppError;
 use crate::handler::Handlers;
 use crate::identity::Identity;
+use crate::runtime::inventory::running::placement_warning;
 use kedge_actors::checks::evaluator::outcome;
 use kedge_actors::estate::finding_list::{
     AssetCoverage, AssetFilter, AssetKind, BaseRow, FindingList, FindingQuery, FindingRow,
@@ -71,6 +72,9 @@ pub(crate) async fn page(
         };
         page.rows.iter().map(convert).collect::<Result<Vec<_>, StateError>>()
     })?;
+
+    let mut warnings = warnings(&list);
+    warnings.extend(placement_warning(cx, &reader.account).await?);
     Ok(api::FindingPage {
         rows,
         row_count: page.row_count,
@@ -80,7 +84,7 @@ pub(crate) async fn page(
         states: to_state_counts(&page.tally),
         vulnerability_known: list.is_vulnerability_known,
         coverage: to_coverage(coverage, list.generation.is_some()),
-        warnings: warnings(&list),
+        warnings,
         base_images: page.bases.iter().map(|row| to_base(row, list.has_kev_data)).collect(),
         base_image_count: page.base_count,
         superseded_count: superseded_count(cx, reader, query).await?,

@@ -38,13 +38,28 @@ impl Received {
             true => request.read_body(JSON_BODY_BYTES_MAX, "JSON requests").await?,
             false => Bytes::new(),
         };
+        let body = without_fields(body, route.read_only);
         Ok(Self { path, uri: request.uri.clone(), body })
     }
 
     fn path_text(&self, name: &str) -> Result<&str, AppError> {
         let found = self.path.iter().find(|(known, _)| known == name);
-        found.map(|(_, value)| value.as_str()).ok_or_else(|| invalid_path(name, &"missing"))
+        found
+            .map(|(_, value)| kedge_api::operation::unescape_dots(value))
+            .ok_or_else(|| invalid_path(name, &"missing"))
     }
+}
+
+/// Removes fields from a JSON object. Any other body is unchanged, so that its error stays precise.
+fn without_fields(body: Bytes, fields: &[&str]) -> Bytes {
+    if fields.is_empty() {
+        return body;
+    }
+    let Ok(Value::Object(mut object)) = serde_json::from_slice(&body) else { return body };
+
+    let count = object.len();
+    object.retain(|key, _| !fields.contains(&key.as_str()));
+    if object.len() == count { body } else { Value::Object(object).to_string().into() }
 }
 
 fn invalid_path(name: &str, error: &dyn Display) -> AppError {

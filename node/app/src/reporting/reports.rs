@@ -45,7 +45,17 @@ pub(super) async fn open_report(
         }
         false => (None, Vec::new()),
     };
-    let request = ReportRequest { account, definition, containers, not_added, assets, view, limit };
+    let inventory_gap = running::placement_warning(cx, &account).await?;
+    let request = ReportRequest {
+        account,
+        definition,
+        containers,
+        not_added,
+        inventory_gap,
+        assets,
+        view,
+        limit,
+    };
     Ok(cx.system().reports().open(request).await?)
 }
 

@@ -1,4 +1,4 @@
-//! Kubernetes admission webhooks: their configuration, and the reviews that Kubernetes sends.
+//! Kubernetes admission webhooks: their configuration (`webhooks`), and the reviews that Kubernetes sends.
 //!
 //! A webhook's URL contains a key, because most clusters cannot be configured to send other
 //! credentials. The key authorizes only reviews by that webhook, which need no other login.
@@ -21,30 +21,27 @@ mod review;
 mod rules;
 mod skipped;
 mod summary;
+mod webhooks;
 mod workload;
 mod written_tag;
 
 pub(super) use decisions::start;
+pub(crate) use webhooks::check_policy_unused;
 
 use crate::Context;
-use crate::access::keys::{generate_secret, hash};
+use crate::access::keys::hash;
 use crate::error::AppError;
 use crate::handler::{Handlers, Request};
-use crate::identity::Identity;
 use crate::limits::{ADMISSION_BODY_BYTES_MAX, WARNING_CHARS_MAX, WARNINGS_MAX};
-use crate::repeat;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use http::header::{AUTHORIZATION, CONTENT_LENGTH};
-use kedge_api::anchore::users::Secret;
 use kedge_api::kedge::admission::{
-    AdmissionRule, AdmissionRules, AdmissionWebhook, AdmissionWebhookList, DeleteAdmissionWebhook,
-    GetAdmissionWebhook, ListAdmissionWebhooks, Operations, ParsedReview, PinAdmission,
-    PutAdmissionWebhook, PutWebhookQuery, ReviewAdmission, ReviewQuery, WebhookAddress,
+    Operations, ParsedReview, PinAdmission, ReviewAdmission, ReviewQuery, WebhookAddress,
     parse_review,
 };
 use kedge_model::account::AccountState;
-use kedge_model::admission::{Answer, Change, Mode, Outcome, Pin, Rule, Webhook};
+use kedge_model::admission::{Outcome, Webhook};
 use kedge_model::rejection::{Rejection, RejectionCode};
 use kedge_model::tokens::AccountName;
 use kedge_state::{account, admission as state};
@@ -68,10 +65,12 @@ pub(super) struct State {
 
 pub(super) fn handlers() -> Handlers<Operations> {
     Handlers::new()
-        .add(list_admission_webhooks)
-        .add(get_admission_webhook)
-        .add(put_admission_webhook)
-        .add(delete_admission_webhook)
+        .add(webhooks::list_admission_webhooks)
+        .add(webhooks::get_admission_webhook)
+        .add(webhooks::put_admission_webhook)
+        .add(webhooks::put_admission_registration)
+        .add(webhooks::rotate_admission_key)
+        .add(webhooks::delete_admission_webhook)
         .add_http(review_admission)
         .add_http(pin_admission)
 }
@@ -79,162 +78,6 @@ pub(super) fn handlers() -> Handlers<Operations> {
 /// Returns the error for both an unknown webhook and a wrong key.
 fn not_found() -> AppError {
     Rejection::new(RejectionCode::WebhookNotFound, "admission webhook not found").into()
-}
-
-fn parse_keyword<T: Copy>(
-    name: &str,
-    value: &str,
-    all: &[T],
-    text: fn(T) -> &'static str,
-) -> Result<T, AppError> {
-    all.iter().copied().find(|it| text(*it) == value).ok_or_else(|| {
-        let known: Vec<&str> = all.iter().map(|it| text(*it)).collect();
-        AppError::Malformed(format!("{name} must be one of {}", known.join(", ")))
-    })
-}
-
-fn parse_outcome(name: &str, value: &str) -> Result<Outcome, AppError> {
-    parse_keyword(name, value, &Outcome::ALL, Outcome::as_str)
-}
-
-fn parse_rule(rule: AdmissionRule) -> Result<Rule, AppError> {
-    let AdmissionRule {
-        name,
-        namespaces,
-        labels,
-        service_accounts,
-        images,
-        mode,
-        policy_id,
-        failed,
-        unknown,
-        pin,
-    } = rule;
-    let mode = match mode.as_deref() {
-        None => Mode::Policy,
-        Some(value) => parse_keyword("mode", value, &Mode::ALL, Mode::as_str)?,
-    };
-    let failed = match failed.as_deref() {
-        None => Outcome::Block,
-        Some(value) => parse_outcome("failed", value)?,
-    };
-    let unknown = match unknown.as_deref() {
-        None => failed,
-        Some(value) => parse_outcome("unknown", value)?,
-    };
-    let pin = match pin.as_deref() {
-        None => Pin::Off,
-        Some(value) => parse_keyword("pin", value, &Pin::ALL, Pin::as_str)?,
-    };
-    Ok(Rule {
-        name,
-        namespaces,
-        labels,
-        service_accounts,
-        images,
-        mode,
-        policy: policy_id.unwrap_or_default(),
-        failed,
-        unknown,
-        pin,
-    })
-}
-
-fn to_api_rule(rule: Rule) -> AdmissionRule {
-    AdmissionRule {
-        name: rule.name,
-        namespaces: rule.namespaces,
-        labels: rule.labels,
-        service_accounts: rule.service_accounts,
-        images: rule.images,
-        mode: Some(rule.mode.as_str().to_owned()),
-        policy_id: Some(rule.policy).filter(|policy| !policy.is_empty()),
-        failed: Some(rule.failed.as_str().to_owned()),
-        unknown: Some(rule.unknown.as_str().to_owned()),
-        pin: Some(rule.pin.as_str().to_owned()),
-    }
-}
-
-/// Returns the path of the webhook's URL, with each segment percent-encoded.
-fn webhook_path(webhook: &Webhook, key: &str) -> Option<Secret> {
-    let mut url = url::Url::parse("http://node/kedge/v1/admission").ok()?;
-    url.path_segments_mut().ok()?.extend([&webhook.account.0, &webhook.name, key]);
-    Some(Secret::new(url.path().to_owned()))
-}
-
-/// Converts a webhook. Only the key's hash is stored, so `key` is known only when it is generated.
-fn to_api_webhook(webhook: Webhook, key: Option<String>) -> AdmissionWebhook {
-    let path = key.and_then(|key| webhook_path(&webhook, &key));
-    AdmissionWebhook {
-        name: webhook.name,
-        account_name: webhook.account.0,
-        path,
-        rules: webhook.rules.into_iter().map(to_api_rule).collect(),
-        unmatched: webhook.unmatched.as_str().to_owned(),
-        created_at: webhook.created_at,
-        last_updated: webhook.last_updated,
-    }
-}
-
-async fn list_admission_webhooks(
-    cx: &Context,
-    caller: &Identity,
-    _: ListAdmissionWebhooks,
-) -> Result<AdmissionWebhookList, AppError> {
-    let stored = cx.handle().read(|view| state::list(view, &caller.account))?;
-    let webhooks = stored.into_iter().map(|webhook| to_api_webhook(webhook, None)).collect();
-    Ok(AdmissionWebhookList { webhooks })
-}
-
-async fn get_admission_webhook(
-    cx: &Context,
-    caller: &Identity,
-    GetAdmissionWebhook { webhook: name }: GetAdmissionWebhook,
-) -> Result<AdmissionWebhook, AppError> {
-    let webhook = cx.handle().read(|view| state::get(view, &caller.account, &name))?;
-    Ok(to_api_webhook(webhook.ok_or_else(not_found)?, None))
-}
-
-/// Generates a key if the webhook is new or `renew` is set. A new key invalidates the previous URL.
-async fn put_admission_webhook(
-    cx: &Context,
-    caller: &Identity,
-    PutAdmissionWebhook { webhook: name, query, body }: PutAdmissionWebhook,
-) -> Result<AdmissionWebhook, AppError> {
-    let PutWebhookQuery { renew } = query;
-    let AdmissionRules { rules, unmatched } = body;
-    let unmatched = parse_outcome("unmatched", &unmatched)?;
-    let rules = rules.into_iter().map(parse_rule).collect::<Result<Vec<_>, _>>()?;
-    let existing = cx.handle().read(|view| state::get(view, &caller.account, &name))?;
-    let needs_key = renew.unwrap_or_default() || existing.is_none() || repeat::is_repeated();
-    let key = needs_key.then(|| generate_secret(&format!("{WEBHOOK_KEY_PREFIX}_"))).transpose()?;
-    let put = Change::Put {
-        account: caller.account.clone(),
-        name,
-        key_hash: key.as_deref().map(hash),
-        rules,
-        unmatched,
-    };
-    let Answer::Webhook(webhook) = cx.change(caller.caller(), put).await? else {
-        return Err(AppError::unexpected("a webhook"));
-    };
-    if key.as_deref().is_some_and(|key| hash(key) != webhook.key_hash) {
-        // This request is a retry, and only the first response contained the key.
-        let text = "an earlier attempt of this request created the webhook key, and the URL is \
-             returned only once; renew the key";
-        return Err(AppError::refused(409, "webhook_key_lost", text));
-    }
-    Ok(to_api_webhook(webhook, key))
-}
-
-async fn delete_admission_webhook(
-    cx: &Context,
-    caller: &Identity,
-    DeleteAdmissionWebhook { webhook: name }: DeleteAdmissionWebhook,
-) -> Result<(), AppError> {
-    let delete = Change::Delete { account: caller.account.clone(), name };
-    cx.propose(caller.caller(), delete.into()).await?;
-    Ok(())
 }
 
 /// Returns the webhook that a URL identifies, if the key is correct.
@@ -253,8 +96,16 @@ fn authenticate_webhook(
         }
         state::get(view, &account, name)
     })?;
+    let webhook = found.ok_or_else(not_found)?;
+
     // Both values are hashes of unguessable keys, so the comparison's timing reveals nothing.
-    found.filter(|webhook| webhook.key_hash == hash(key)).ok_or_else(not_found)
+    let key_hash = hash(key);
+    if webhook.key_hash == key_hash {
+        return Ok(webhook);
+    }
+
+    let old_keys = cx.handle().read(|view| state::old_keys(view, &webhook, cx.now()))?;
+    old_keys.iter().any(|old| old.hash == key_hash).then_some(webhook).ok_or_else(not_found)
 }
 
 /// Parses the subset of Go's duration format that Kubernetes uses: `10s`, `1m30s`, `500ms`.

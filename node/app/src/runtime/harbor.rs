@@ -29,10 +29,9 @@ use crate::findings::checks;
 use crate::findings::checks::{CheckInput, MemoryBudget};
 use crate::findings::vulnerabilities;
 use crate::identity::Identity;
-use crate::limits::{SCAN_LIFE_MS, SCAN_POLL_INTERVAL_S, SCAN_REPORT_WAIT};
+use crate::limits::{HARBOR_NAMES_MAX, SCAN_LIFE_MS, SCAN_POLL_INTERVAL_S, SCAN_REPORT_WAIT};
 use kedge_actors::checks::names::Name;
 use kedge_actors::registries::lookup::ResolvedImage;
-use kedge_artifact::advisory::SeverityRank;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::finding::Matches;
 use kedge_artifact::not_checked::{NotChecked, not_checked};
@@ -43,6 +42,7 @@ use kedge_model::scan::{Change, Scan};
 use kedge_model::tokens::AccountName;
 use kedge_state::{image, tag};
 use rating::Rating;
+use std::collections::HashSet;
 use std::sync::Arc;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::time::{Instant, timeout_at};
@@ -54,7 +54,7 @@ pub enum Severities {
     /// Use the advisories' severities.
     #[default]
     Advisories,
-    /// Report as critical exactly the findings that the policy stops, and incomplete evaluations.
+    /// Report each reason why the policy stops an image as critical, and findings as at most high.
     Policy,
 }
 
@@ -80,7 +80,8 @@ async fn advance_scan(
 ) -> Result<(), AppError> {
     let submitted = timeout_at(deadline, submit_scan(cx, caller, scan)).await;
     let Ok(Err(error)) = submitted else { return Ok(()) };
-    let is_transient = error.status() >= 500 && error.status() != 501;
+    let is_permanent = matches!(&error, AppError::Fault(fault) if !fault.transient);
+    let is_transient = error.status() >= 500 && error.status() != 501 && !is_permanent;
     let can_retry = is_new(scan) || cx.now() < scan.created_at.plus_ms(SCAN_LIFE_MS);
     if is_transient && can_retry {
         tracing::warn!(%error, image = %scan.digest, "failed to submit the scanned image, retrying");
@@ -88,7 +89,22 @@ async fn advance_scan(
     }
     let (account, digest) = (scan.account.clone(), scan.digest);
     cx.propose(caller.caller(), Change::End { account, digest }.into()).await?;
-    Err(error)
+    Err(with_remedy(error, scan))
+}
+
+/// Harbor's scan log is the only place where its administrator sees the error.
+fn with_remedy(error: AppError, scan: &Scan) -> AppError {
+    let AppError::Fault(mut fault) = error else { return error };
+
+    if fault.code == "registry_tls_failed" {
+        let Scan { account, registry, .. } = scan;
+        fault.message = format!(
+            "{}; to trust the registry's CA, run: kedgectl --account {account} registry add \
+             {registry} --registry-cacert FILE --validate=false",
+            fault.message
+        );
+    }
+    fault.into()
 }
 
 async fn submit_scan(cx: &Context, caller: &Identity, scan: &Scan) -> Result<(), AppError> {
@@ -248,23 +264,36 @@ fn poll_interval_s(cx: &Context, images: &[Image]) -> u32 {
     u32::try_from(interval_s).unwrap_or(max).clamp(min, max)
 }
 
-/// Matches and rates an analyzed image with the current vulnerability data.
+/// Returns the scanned name, and the image's other names in that registry. Harbor keeps one report
+/// for each digest, so a scan in one repository must not unblock the image in another.
+fn report_names(cx: &Context, id: &ScanId, image: &Image) -> Result<Vec<String>, AppError> {
+    let own = id.full_tag();
+    let mut others = checks::image_names(cx, image)?.current;
+    others.retain(|name| *name != own && Name::of_full_tag(name).registry == id.registry);
+
+    // The first name in each repository precedes all further tags.
+    let mut repositories = HashSet::from([id.repository.clone()]);
+    others.sort_by_cached_key(|name| !repositories.insert(Name::of_full_tag(name).repository));
+    Ok(std::iter::once(own).chain(others).take(HARBOR_NAMES_MAX).collect())
+}
+
+/// Matches and rates an analyzed image under one name, with the current vulnerability data.
 async fn build_image_report(
     cx: &Context,
     caller: &Identity,
-    id: &ScanId,
+    tag: String,
     image: &Image,
     memory: &MemoryBudget,
 ) -> Result<ImageReport, AppError> {
     let digest = image.digest.to_string();
-    let name = Name::of_full_tag(&id.full_tag());
+    let name = Name::of_full_tag(&tag);
     let (inventory, matches) =
         vulnerabilities::findings_under(cx, caller, &digest, Some(&name)).await?;
     let harbor = &cx.options().harbor;
     let mut rating = match harbor.severities {
         Severities::Advisories => rating::by_advisories(&matches.findings),
         Severities::Policy => {
-            let input = CheckInput { tag: id.full_tag(), ..CheckInput::default() };
+            let input = CheckInput { tag, ..CheckInput::default() };
             let checked = checks::check_image(cx, caller, &digest, &input, memory).await?;
             let verdict = checked.evaluations.into_iter().next();
             let verdict = verdict.ok_or_else(|| AppError::unexpected("a verdict"))?;
@@ -273,8 +302,7 @@ async fn build_image_report(
         }
     };
     if harbor.hide_wont_fix {
-        let stopped = (harbor.severities == Severities::Policy).then_some(SeverityRank::Critical);
-        rating::hide_wont_fix(&mut rating, &matches.findings, stopped);
+        rating::hide_wont_fix(&mut rating, &matches.findings);
     }
     let gaps = not_checked(matches.problems.iter().chain(&inventory.sbom.problems));
     Ok(ImageReport { matches, not_checked: gaps, rating })

@@ -16,6 +16,7 @@ use crate::Context;
 use crate::blocking;
 use crate::error::AppError;
 use crate::identity::Identity;
+use crate::limits::INVENTORY_CURRENT_MS;
 use crate::limits::{ACCOUNTS_COUNTED_MAX, INVENTORY_DOCUMENTS_CACHED};
 use document::Document;
 use kedge_actors::watches::ANALYZE_RUNNING;
@@ -77,11 +78,7 @@ async fn store_report(
 ) -> Result<(), AppError> {
     let mut parts = Vec::with_capacity(documents.len());
     for (namespace, document) in documents {
-        let container_count = u32::try_from(document.containers.len()).unwrap_or(u32::MAX);
-        let bytes = blocking(move || document.encode()).await?;
-        let bytes = bytes.map_err(|error| AppError::internal(error.to_string()))?;
-        let document = cx.system().put_document(bytes).await?;
-        parts.push(Part { namespace, document, container_count });
+        parts.push(store_part(cx, namespace, document).await?);
     }
     for parts in parts.chunks(INVENTORY_PARTS_MAX) {
         let report = Change::Report {
@@ -94,6 +91,15 @@ async fn store_report(
     }
     trigger_analysis(cx);
     Ok(())
+}
+
+async fn store_part(cx: &Context, namespace: String, document: Document) -> Result<Part, AppError> {
+    let container_count = u32::try_from(document.containers.len()).unwrap_or(u32::MAX);
+    let bytes = blocking(move || document.encode()).await?;
+    let bytes = bytes.map_err(|error| AppError::internal(error.to_string()))?;
+
+    let document = cx.system().put_document(bytes).await?;
+    Ok(Part { namespace, document, container_count })
 }
 
 /// Starts the task that submits running images for analysis. This takes effect only on the leader.
@@ -134,4 +140,44 @@ async fn load_contexts(
         }
     }
     Ok(contexts)
+}
+
+struct ReadableContexts {
+    reports: Vec<ContextReport>,
+    /// Contexts whose document is lost. As with an outdated report, their containers are unknown.
+    lost_count: usize,
+}
+
+/// Loads the contexts that were reported recently.
+async fn load_current_contexts(
+    cx: &Context,
+    account: &AccountName,
+) -> Result<ReadableContexts, AppError> {
+    let since = cx.now().plus_ms(-INVENTORY_CURRENT_MS);
+    load_readable_contexts(cx, account, |it| it.last_seen >= since).await
+}
+
+async fn load_readable_contexts(
+    cx: &Context,
+    account: &AccountName,
+    filter: impl Fn(&Inventory) -> bool + Send,
+) -> Result<ReadableContexts, AppError> {
+    let mut contexts = ReadableContexts { reports: Vec::new(), lost_count: 0 };
+
+    for inventory in list_inventories(cx, account).await? {
+        if filter(&inventory) {
+            match load_unless_lost(cx, inventory.document).await? {
+                Some(document) => contexts.reports.push(ContextReport { inventory, document }),
+                None => contexts.lost_count += 1,
+            }
+        }
+    }
+    Ok(contexts)
+}
+
+async fn load_unless_lost(cx: &Context, digest: Digest) -> Result<Option<Arc<Document>>, AppError> {
+    match load_document(cx, digest).await {
+        Err(AppError::Fault(fault)) if fault.is_lost_document() => Ok(None),
+        loaded => loaded.map(Some),
+    }
 }

@@ -2,6 +2,7 @@
 
 use super::inventory::owners::{Fleet, Workload, fleet};
 use super::inventory::running::placement;
+use super::inventory::running::placement_warning;
 use crate::Context;
 use crate::access::team_limits::intersect;
 use crate::assets::list::{self as assets, Rank, Window, lowercase};
@@ -150,6 +151,7 @@ async fn list_workloads(
 
     let order = |it: &WorkloadImage| (Reverse(assets::urgency(it.verdict)), it.name.clone());
     page.rows.iter_mut().for_each(|row| row.images.sort_by_key(order));
+    page.warnings.extend(placement_warning(cx, &caller.account).await?);
     Ok(page)
 }
 

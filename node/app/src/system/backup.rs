@@ -55,8 +55,9 @@ impl BackupStream {
         }
         match join(self.task.take()?).await {
             Ok(summary) => {
-                let BackupSummary { backup, index, blobs_count, blob_bytes, .. } = summary;
-                tracing::info!(%backup, index, blobs_count, blob_bytes, "backup created");
+                let BackupSummary { backup, index, blobs_count, blob_bytes, lost, .. } = summary;
+                let lost_count = lost.len();
+                tracing::info!(%backup, index, blobs_count, blob_bytes, lost_count, "backup created");
                 None
             }
             Err(error) => {
@@ -92,6 +93,7 @@ fn api_backups(status: BackupStatus) -> ScheduledBackups {
         restored_at: kept.restored_at,
         base: kept.base,
         base_missing: kept.is_base_missing,
+        incomplete: kept.is_incomplete,
     };
     ScheduledBackups {
         to: Some(status.to).filter(|to| !to.is_empty()),
@@ -143,7 +145,7 @@ async fn create_backup(
 ) -> Result<Response, AppError> {
     let caller = &request.take_caller()?;
     let body = request.read_body(BACKUP_BODY_BYTES_MAX, "backup requests").await?;
-    let BackupRequest { passphrase, base } = parse_json(&body)?;
+    let BackupRequest { passphrase, base, allow_incomplete } = parse_json(&body)?;
     drop(body);
     let base = base.map(|BackupBase { backup, blobs }| {
         let blobs = STANDARD.decode(blobs);
@@ -155,7 +157,9 @@ async fn create_backup(
     cx.allow_system(caller, Permission::ManageCluster)?;
     let passphrase = Passphrase::new(passphrase.into_text().into_bytes())
         .map_err(|error| AppError::invalid(error.to_string()))?;
-    let stream = start_backup(cx, caller, Backup { passphrase, base: parse_base(base)? }).await?;
+    let backup =
+        Backup { passphrase, base: parse_base(base)?, may_be_incomplete: allow_incomplete };
+    let stream = start_backup(cx, caller, backup).await?;
     // An error aborts the connection, so that a client cannot mistake a partial backup for a
     // complete backup.
     let chunks = futures::stream::unfold(Some(stream), |stream| async move {
@@ -183,6 +187,9 @@ async fn start_backup(
     let Some(first) = chunks.recv().await else {
         let cause = match join(task).await {
             Ok(_) => "the backup is empty".to_owned(),
+            Err(error @ BackupError::Lost { .. }) => {
+                return Err(AppError::refused(500, "backup_failed", error.to_string()));
+            }
             Err(error) => error.to_string(),
         };
         tracing::error!(error = cause, "backup failed");

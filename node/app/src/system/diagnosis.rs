@@ -318,6 +318,10 @@ fn backups(facts: &Facts, report: Report<'_>) {
              system backups run'";
         report(level, text, advice);
     }
+    if let Some(newest) = destination.kept.last().filter(|backup| backup.is_incomplete) {
+        let advice = "run 'kedgectl system repair', and then 'kedgectl system backups run'";
+        report(Level::Fail, format!("the newest backup, {}, is incomplete", newest.name), advice);
+    }
     // Allow two intervals, because a backup may be in progress.
     let late_ms = 2 * i64::from(destination.interval_minutes) * 60_000;
     // Ignore backups with a future timestamp, which come from a clock that was ahead.
@@ -391,10 +395,11 @@ pub(crate) async fn diagnose(cx: &Context, caller: &Identity) -> Result<Vec<Find
     };
     let mut findings = run(&facts);
     findings.push(reach::check_integration_keys(cx)?);
+    findings.extend(reach::check_policy_access(cx)?);
     findings.extend(administrators::check(cx)?);
     findings.extend(crate::findings::waivers::approval::check_vex_exemption(cx)?);
     findings.extend(super::workers::check(cx)?);
-    findings.extend(documents::check(&cx.handle().peer_blobs().status()));
+    findings.extend(documents::check(cx).await);
     findings.extend(growth);
     findings.sort_by_key(|finding| finding.level);
     Ok(findings)

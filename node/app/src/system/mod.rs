@@ -15,6 +15,7 @@ mod leases;
 pub mod logging;
 mod parameters;
 pub mod probes;
+mod repairs;
 mod settings;
 pub mod status;
 pub mod support;
@@ -59,6 +60,7 @@ pub(crate) fn handlers() -> Vec<Handler> {
         jobs::kedge::handlers().into_vec(),
         leases::handlers().into_vec(),
         parameters::handlers().into_vec(),
+        repairs::handlers().into_vec(),
         settings::handlers().into_vec(),
         status::handlers().into_vec(),
         support::handlers().into_vec(),

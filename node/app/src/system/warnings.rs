@@ -88,6 +88,8 @@ pub struct Certificate {
 pub struct Warnings {
     /// Expiry and name of the API keys that expire within [`EXPIRY_WARNING_DAYS`], earliest first.
     pub expiring_keys: Vec<(Timestamp, String)>,
+    /// Expiry and name of the expired API keys that are neither revoked nor deleted, earliest first.
+    pub expired_keys: Vec<(Timestamp, String)>,
     /// All certificates in the replicated state.
     pub certificates: Vec<Certificate>,
     /// Notifications that were dead-lettered within [`DEAD_LETTER_WARNING_DAYS`], by account.
@@ -149,6 +151,7 @@ fn collect(handle: &Handle, now: Timestamp) -> Result<Warnings, StateError> {
         }
     }
     warnings.expiring_keys.sort();
+    warnings.expired_keys = warnings.expiring_keys.extract_if(.., |(at, _)| *at <= now).collect();
     Ok(warnings)
 }
 
@@ -162,8 +165,7 @@ fn expiring_keys(
         for (key, _) in handle.read(|view| key::of_user(view, &user.name))? {
             // A key that is valid for less than a day, such as for one build, is meant to expire.
             let is_temporary = key.expires_at < key.created_at.plus_ms(DAY_MS);
-            let is_active = !key.is_revoked && key.expires_at > now;
-            if is_active && !is_temporary && expires_soon(key.expires_at, now) {
+            if !key.is_revoked && !is_temporary && expires_soon(key.expires_at, now) {
                 found.push((key.expires_at, format!("{} of user {}", key.name, key.user)));
             }
         }

@@ -152,7 +152,10 @@ impl DocumentUpload {
             let bytes = large.map_or(Ok(small), |upload| std::fs::read(upload.path()));
             let bytes = bytes.map_err(|error| AppError::internal(format!("upload: {error}")))?;
             // SBOMs are parsed under a memory limit instead, and an analysis is not JSON.
-            if !matches!(kind, Kind::Sbom | Kind::Analysis) {
+            if kind == Kind::Vex {
+                // An attestation holds the whole document in one string. A memory limit applies too.
+                check_shape_with(&bytes, usize::MAX)?;
+            } else if !matches!(kind, Kind::Sbom | Kind::Analysis) {
                 check_shape(&bytes)?;
             }
             Ok(bytes)
@@ -185,13 +188,17 @@ pub(crate) struct Received {
 /// Rejects JSON that needs far more memory than its size. `{},` is three bytes, and hundreds once
 /// parsed. A string is copied several times, and an error message quotes it with escapes.
 pub(crate) fn check_shape(bytes: &[u8]) -> Result<(), AppError> {
+    check_shape_with(bytes, DOCUMENT_STRING_BYTES_MAX)
+}
+
+fn check_shape_with(bytes: &[u8], string_bytes_max: usize) -> Result<(), AppError> {
     let (mut objects, mut values, mut string_bytes) = (0_usize, 0_usize, 0_usize);
     let (mut in_string, mut is_escaped) = (false, false);
     for byte in bytes {
         string_bytes = if in_string { string_bytes + 1 } else { 0 };
-        if string_bytes > DOCUMENT_STRING_BYTES_MAX {
+        if string_bytes > string_bytes_max {
             let text = format!(
-                "the document contains a string longer than {DOCUMENT_STRING_BYTES_MAX} bytes; \
+                "the document contains a string longer than {string_bytes_max} bytes; \
                  shorten it"
             );
             return Err(AppError::refused(413, "limit", text));

@@ -26,15 +26,39 @@
 
 {{/*
 Writes (list PREFIX MAP) as TOML with dotted keys. Helm reads numbers as floats, so toToml would write
-64 as 64.0, which a node rejects. JSON scalars and lists are valid TOML.
+64 as 64.0, which a node rejects.
 */}}
 {{- define "kedge.toml" -}}
 {{- range $name, $value := last . }}
-{{- $key := print (first $) (regexMatch "^[A-Za-z0-9_-]+$" $name | ternary $name (toJson $name)) }}
+{{- $key := print (first $) (include "kedge.tomlKey" $name) }}
 {{- if kindIs "map" $value }}
 {{- include "kedge.toml" (list (print $key ".") $value) }}
 {{- else if not (kindIs "invalid" $value) }}
-{{ $key }} = {{ toRawJson $value }}
+{{ $key }} = {{ include "kedge.tomlValue" $value }}
 {{- end }}
+{{- end }}
+{{- end }}
+
+{{- define "kedge.tomlKey" -}}
+{{ regexMatch "^[A-Za-z0-9_-]+$" . | ternary . (toJson .) }}
+{{- end }}
+
+{{/* Writes a map as an inline table. A JSON scalar is valid TOML. */}}
+{{- define "kedge.tomlValue" -}}
+{{- $items := list }}
+{{- if kindIs "map" . }}
+{{- range $name, $value := . }}
+{{- if not (kindIs "invalid" $value) }}
+{{- $items = append $items (printf "%s = %s" (include "kedge.tomlKey" $name) (include "kedge.tomlValue" $value)) }}
+{{- end }}
+{{- end }}
+{{- printf "{%s}" (join ", " $items) }}
+{{- else if kindIs "slice" . }}
+{{- range . }}
+{{- $items = append $items (include "kedge.tomlValue" .) }}
+{{- end }}
+{{- printf "[%s]" (join "," $items) }}
+{{- else }}
+{{- toRawJson . }}
 {{- end }}
 {{- end }}

@@ -181,3 +181,28 @@ async fn tokens_that_are_none() {
     let other = World::start().await;
     with_token(&other, "/v2/user", access).await.expect(401);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn doctor_names_an_expired_key_until_it_is_deleted() {
+    let world = World::start().await;
+    let expires_at = world.app.system().now().plus_ms(2 * 86_400_000);
+    let key = json!({"name": "nightly", "expires_at": expires_at});
+    world.send("POST", "/v2/user/api-keys", ALICE, &key).await.expect(201);
+    world.ahead.fetch_add(3 * 86_400_000, std::sync::atomic::Ordering::Relaxed);
+
+    let doctor = world.get("/kedge/v1/system/doctor", ADMIN).await.expect(200).text;
+    assert!(doctor.contains("API keys have expired: nightly of user alice"), "{doctor}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn doctor_names_an_integration_key_that_can_change_admission() {
+    let world = World::start().await;
+    for (name, scope) in [("integration", "read-write"), ("pipeline", "image-analyzer")] {
+        let key = json!({"name": name, "expires_at": soon(), "scope": scope,
+            "description": "made by kedgectl integration create"});
+        world.send("POST", "/kedge/v1/api-keys", ALICE, &key).await.expect(201);
+    }
+
+    let doctor = world.get("/kedge/v1/system/doctor", ADMIN).await.expect(200).text;
+    assert!(doctor.contains("admission rules: alice/integration in team-a\""), "{doctor}");
+}

@@ -21,6 +21,7 @@ mod privileges;
 mod registries;
 mod requests;
 mod roles;
+mod round_trips;
 mod safeguards;
 mod schema;
 mod sessions;

@@ -126,6 +126,14 @@ async fn connect_a_cluster(admin: &Client) {
     assert_saved(&admin.submit(path, &fields).await);
     let rule = &admin.get("/kedge/v1/admission/prod").await.json()["rules"][0];
     assert_eq!((&rule["failed"], &rule["unknown"]), (&json!("block"), &json!("block")));
+
+    let exempt = ("exempt", "kedge, ingress");
+    let fields = [("action", "renew"), ("webhook", "prod"), ("keep_old_key", "on"), url, exempt];
+    assert_shows(&admin.submit(path, &fields).await, &["Register prod"]);
+    assert_shows(&admin.get(path).await, &["value=\"kedge, ingress\""]);
+    assert!(
+        admin.get("/kedge/v1/admission/prod").await.json()["old_keys_expire_at"][0].is_string()
+    );
 }
 
 async fn search_the_audit_log(admin: &Client) {

@@ -44,6 +44,11 @@ async fn retention_deletes_only_the_previewed_objects_and_nothing_by_default() {
         assert_eq!(admin.get(&format!("/v2/sources/{id}")).await.status, status);
     }
     assert_eq!(get(admin, &versions).await.as_array().unwrap().len(), 1);
+
+    let audit = get(admin, "/kedge/v1/audit").await.to_string();
+    for part in ["expire_application_version", "store@1", "expire_source", "git.example/shop@a4"] {
+        assert!(audit.contains(part), "{part}: {audit}");
+    }
 }
 
 #[tokio::test]

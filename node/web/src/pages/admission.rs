@@ -9,15 +9,16 @@ use futures::join;
 use kedge_api::anchore::events::{ListEvents, ListEventsQuery};
 use kedge_api::kedge::admission::{
     AdmissionRule, AdmissionRules, AdmissionWebhook, DeleteAdmissionWebhook, GetAdmissionWebhook,
-    ListAdmissionWebhooks, ManifestOptions, PutAdmissionWebhook, PutWebhookQuery, is_namespace,
+    KeyRotation, ListAdmissionWebhooks, ManifestOptions, PutAdmissionRegistration,
+    PutAdmissionWebhook, PutWebhookQuery, RotateAdmissionKey,
 };
 use minijinja::context;
 use minijinja::value::Serde;
 
 /// Decisions per page.
 const ROWS: u32 = 50;
-/// Webhook timeout in the generated configuration, as in `kedgectl admission add`.
-const TIMEOUT_S: u32 = 10;
+/// How long a replaced key stays valid, unless the user revokes it.
+const OLD_KEY_SECONDS: u32 = 3_600;
 
 pub(crate) async fn show(visit: Visit) -> Content {
     // The API returns a key only once, so it is generated while rendering the page that displays it.
@@ -43,42 +44,63 @@ pub(crate) async fn show(visit: Visit) -> Content {
     let decisions = if_allowed(decisions)?;
     let has_next = decisions.as_ref().is_some_and(|page| page.next_page);
     let link = |page: u32| visit.link("page", &page.to_string());
+    let webhooks = if_allowed(webhooks)?.map(|list| list.webhooks);
+    let connections: Vec<_> = webhooks.iter().flatten().map(connection).collect();
     Ok(context! {
         made,
+        connections,
         decisions => decisions.map(|page| Serde(page.results)),
-        webhooks => if_allowed(webhooks)?.map(|list| Serde(list.webhooks)),
+        webhooks => webhooks.map(Serde),
         previous => (page > 1).then(|| link(page - 1)),
         next => has_next.then(|| link(page + 1)),
     })
 }
 
-fn manifest_options(form: &Form) -> Result<ManifestOptions, PageError> {
-    let (url, exempt) = (form.text("url").to_owned(), names(form.text("exempt")));
+/// Returns the initial values of the form that regenerates a webhook's configuration.
+fn connection(webhook: &AdmissionWebhook) -> minijinja::Value {
+    let options = ManifestOptions::of(webhook, "");
+    let ca = STANDARD.decode(&options.ca_base64).unwrap_or_default();
+    context! {
+        url => options.url,
+        fail_open => options.fail_open,
+        ca => String::from_utf8_lossy(&ca).into_owned(),
+        exempt => options.exempt.join(", "),
+        agent => options.is_agent,
+    }
+}
+
+/// Applies the form to `options`, which also has the settings that the form lacks.
+fn manifest_options(form: &Form, options: ManifestOptions) -> Result<ManifestOptions, PageError> {
+    let url = form.text("url").to_owned();
     if !url.starts_with("https://") {
         let text = "The URL must start with https://. Kubernetes calls webhooks over HTTPS only.";
         return Err(PageError::invalid(text));
     }
-    if let Some(name) = exempt.iter().find(|name| !is_namespace(name)) {
-        return Err(PageError::invalid(&format!("'{name}' is not a valid namespace name.")));
-    }
+
     let ca = form.text("ca");
-    if !ca.is_empty() && !ca.contains("-----BEGIN CERTIFICATE-----") {
-        return Err(PageError::invalid("The CA certificate must be in PEM format."));
+    if ca.contains("PRIVATE KEY") || !(ca.is_empty() || ca.contains("-----BEGIN CERTIFICATE-----"))
+    {
+        return Err(PageError::invalid("Enter the CA certificate in PEM format, without a key."));
     }
-    Ok(ManifestOptions {
+
+    // Browsers change the line ends of a text area.
+    let stored_ca = STANDARD.decode(&options.ca_base64).unwrap_or_default();
+    let is_same_ca =
+        String::from_utf8_lossy(&stored_ca).split_whitespace().eq(ca.split_whitespace());
+    let options = ManifestOptions {
         url,
         is_agent: form.is_checked("agent"),
-        ca_base64: STANDARD.encode(ca),
-        timeout_s: TIMEOUT_S,
+        ca_base64: if is_same_ca { options.ca_base64 } else { STANDARD.encode(ca) },
         fail_open: form.is_checked("fail_open"),
-        exempt,
-    })
+        exempt: names(form.text("exempt")),
+        ..options
+    };
+    options.check().map_err(|text| PageError::invalid(&text))?;
+    Ok(options)
 }
 
-async fn get(visit: &Visit, form: &Form) -> Result<AdmissionRules, PageError> {
-    let webhook = form.text("webhook").to_owned();
-    let stored = visit.client.call(GetAdmissionWebhook { webhook }).await?;
-    Ok(AdmissionRules { rules: stored.rules, unmatched: stored.unmatched })
+async fn get(visit: &Visit, form: &Form) -> Result<AdmissionWebhook, PageError> {
+    visit.client.call(GetAdmissionWebhook { webhook: form.text("webhook").to_owned() }).await
 }
 
 async fn put(
@@ -91,37 +113,68 @@ async fn put(
     visit.client.call(PutAdmissionWebhook { webhook, query, body }).await
 }
 
+async fn create(visit: &Visit, form: &Form) -> Result<AdmissionWebhook, PageError> {
+    let (mode, failed) = match form.text("mode") {
+        "audit" => ("audit", "block"),
+        "warn" => ("policy", "warn"),
+        "block" => ("policy", "block"),
+        _ => return Err(PageError::invalid("Select a mode.")),
+    };
+
+    let rule = AdmissionRule {
+        name: "default".to_owned(),
+        mode: Some(mode.to_owned()),
+        failed: Some(failed.to_owned()),
+        ..Default::default()
+    };
+    put(visit, form, AdmissionRules { rules: vec![rule], unmatched: "allow".to_owned() }).await
+}
+
+async fn renew(
+    visit: &Visit,
+    form: &Form,
+    known: AdmissionWebhook,
+) -> Result<AdmissionWebhook, PageError> {
+    if form.is_checked("keep_old_key") {
+        let body = KeyRotation { keep_old_key_seconds: OLD_KEY_SECONDS };
+        return visit.client.call(RotateAdmissionKey { webhook: known.name, body }).await;
+    }
+    put(visit, form, AdmissionRules { rules: known.rules, unmatched: known.unmatched }).await
+}
+
 /// Creates a webhook or rotates its key, and returns its Kubernetes configuration.
 async fn generate(visit: &Visit, form: &Form) -> Content {
-    let options = manifest_options(form)?;
-    let rules = if form.action() == "renew" {
-        get(visit, form).await?
-    } else {
-        let (mode, failed) = match form.text("mode") {
-            "audit" => ("audit", "block"),
-            "warn" => ("policy", "warn"),
-            "block" => ("policy", "block"),
-            _ => return Err(PageError::invalid("Select a mode.")),
-        };
-        let (mode, failed) = (Some(mode.to_owned()), Some(failed.to_owned()));
-        let rule = AdmissionRule { name: "default".to_owned(), mode, failed, ..Default::default() };
-        AdmissionRules { rules: vec![rule], unmatched: "allow".to_owned() }
+    let known = if form.action() == "renew" { Some(get(visit, form).await?) } else { None };
+    let stored = known.as_ref().map(|known| ManifestOptions::of(known, ""));
+    let options = manifest_options(form, stored.unwrap_or_else(|| ManifestOptions::new("")))?;
+
+    let webhook = match known {
+        Some(known) => renew(visit, form, known).await?,
+        None => create(visit, form).await?,
     };
-    let webhook = put(visit, form, rules).await?;
     let manifest = options.manifest(&webhook);
-    Ok(context! { name => webhook.name, manifest, calls_agent => options.calls_agent() })
+    let calls_agent = options.calls_agent();
+
+    // The key is shown only once, so a failure must not hide the configuration.
+    let body = options.for_rules(&webhook.rules);
+    let store = PutAdmissionRegistration { webhook: webhook.name.clone(), body };
+    let is_stored = visit.client.call(store).await.is_ok();
+    Ok(context! { name => webhook.name, manifest, calls_agent, is_stored })
 }
 
 async fn set_mode(visit: &Visit, form: &Form) -> Result<(), PageError> {
-    let mut stored = get(visit, form).await?;
-    let rule = stored.rules.iter_mut().find(|rule| rule.name == form.text("rule"));
+    let AdmissionWebhook { mut rules, unmatched, .. } = get(visit, form).await?;
+    let rule = rules.iter_mut().find(|rule| rule.name == form.text("rule"));
     let rule = rule.ok_or_else(|| PageError::invalid("The rule no longer exists."))?;
-    // An action for unknown results that was not set separately follows the new action.
-    if rule.unknown == rule.failed {
-        rule.unknown = None;
+
+    rule.mode = form.optional("mode").or(rule.mode.take());
+
+    // The form has no field for unknown results, so an action that was not set separately follows.
+    if let Some(failed) = form.optional("failed") {
+        rule.unknown.take_if(|unknown| Some(&*unknown) == rule.failed.as_ref());
+        rule.failed = Some(failed);
     }
-    (rule.mode, rule.failed) = (form.optional("mode"), form.optional("failed"));
-    put(visit, form, stored).await.map(drop)
+    put(visit, form, AdmissionRules { rules, unmatched }).await.map(drop)
 }
 
 pub(crate) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
@@ -134,9 +187,9 @@ pub(crate) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
                 let text = format!("The webhook {webhook} already exists. Choose another name.");
                 return Err(PageError::invalid(&text));
             }
-            manifest_options(&form).and(Err(PageError::Draft))
+            manifest_options(&form, ManifestOptions::new("")).and(Err(PageError::Draft))
         }
-        "renew" => manifest_options(&form).and(Err(PageError::Draft)),
+        "renew" => manifest_options(&form, ManifestOptions::new("")).and(Err(PageError::Draft)),
         "set-mode" => {
             set_mode(&visit, &form).await?;
             Ok("/admission?done=saved".to_owned())

@@ -74,6 +74,7 @@ pub(crate) fn read(bytes: &[u8], passphrase: &Passphrase) -> Result<Read, ReadEr
                 reader.copy(&mut blob)?;
                 found.blobs.push(blob);
             }
+            Record::Lost(digest) => found.here.retain(|listed| *listed != digest),
         }
     }
     Ok(found)

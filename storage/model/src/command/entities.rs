@@ -18,8 +18,8 @@ pub trait Rules {
     /// Returns the minimum cluster version. Older clusters reject the command.
     fn level(&self) -> u32;
 
-    /// Returns true if the command frees space or ends work, and is therefore accepted while the
-    /// disk is nearly full.
+    /// Returns true if the command frees space, ends work, signs in or revokes access, and is
+    /// therefore accepted while the disk is nearly full.
     fn allowed_when_disk_full(&self) -> bool;
 }
 
@@ -85,6 +85,7 @@ macro_rules! entities {
             Ledger = ledger;
             Ticket = ticket;
             Waiver = waiver;
+            Loss = loss;
         }
     };
 }

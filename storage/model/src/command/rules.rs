@@ -34,13 +34,13 @@ impl Command {
             | Self::DrainNode { .. }
             | Self::RemoveNode { .. }
             | Self::RecordChanges(_)
+            | Self::SetPassword { .. }
             | Self::DeleteVex { .. } => true,
+            Self::SetAccountState { state, .. } => *state != crate::account::AccountState::Enabled,
             Self::Bootstrap(_)
             | Self::CreateAccount(_)
             | Self::UpdateAccount { .. }
-            | Self::SetAccountState { .. }
             | Self::CreateUser { .. }
-            | Self::SetPassword { .. }
             | Self::PutRegistry(_)
             | Self::AddImage(_)
             | Self::LeaseJob { .. }

@@ -1,7 +1,7 @@
 //! Leases messages to senders and records the results of delivery attempts.
 
 use super::route::{ENDPOINT, move_to};
-use super::{incident, key, not_found, pace, query};
+use super::{dropped, incident, key, not_found, pace, query};
 use crate::apply::{Result, Work, cut, reject};
 use crate::event::{self, Draft};
 use crate::row::{self, at};
@@ -183,6 +183,9 @@ fn wait_for_switch(
     }
     delivery.last = Some(Attempt { at: now, answer: "the endpoint is switched off".to_owned() });
     end(work, &mut delivery, DeliveryState::Dead)?;
+    if is_news(&delivery) {
+        dropped::count(work, &delivery, 1)?;
+    }
     state.open.retain(|open| open.number != delivery.number);
     state.unsent_count = state.unsent_count.saturating_sub(1);
     Ok(row::put(&mut work.txn, key::state(&delivery.account, &delivery.endpoint), &state)?)
@@ -247,17 +250,30 @@ fn record_attempt(
     if is_taken {
         release_held(work, &account, &endpoint.id, rested_until)?;
         incident::on_delivered(work, &delivery)?;
+        dropped::announce(work, &endpoint, display_name(&endpoint))?;
     }
     if let Some(turn) = turn {
         announce(work, &endpoint, &state, turn)?;
     }
-    // A failed message that is only about other notifications causes no event. Otherwise two
-    // endpoints that reject everything would be notified of each other's failures forever.
-    let is_news = !delivery.topics.iter().all(|topic| topic.event.starts_with(OWN_EVENTS));
-    if delivery.state == DeliveryState::Dead && is_news {
+    if delivery.state == DeliveryState::Dead && is_news(&delivery) {
         announce(work, &endpoint, &state, StatusChange::GivenUp)?;
+
+        // A receiver that rejects a single message is not down, and has seen that message.
+        if outcome.result != SendResult::Refused || is_broken(&state) {
+            dropped::count(work, &delivery, 1)?;
+        }
     }
     Ok(())
+}
+
+/// A failed message that is only about other notifications causes no event. Otherwise two endpoints
+/// that reject everything would be notified of each other's failures forever.
+fn is_news(delivery: &Delivery) -> bool {
+    !delivery.topics.iter().all(|topic| topic.event.starts_with(OWN_EVENTS))
+}
+
+fn display_name(endpoint: &Endpoint) -> &String {
+    if endpoint.description.is_empty() { &endpoint.id } else { &endpoint.description }
 }
 
 /// A delivery status change that is recorded as an event.
@@ -370,7 +386,7 @@ fn announce(
     state: &EndpointState,
     turn: StatusChange,
 ) -> Result<()> {
-    let name = if endpoint.description.is_empty() { &endpoint.id } else { &endpoint.description };
+    let name = display_name(endpoint);
     let suffix = state.last.as_ref().filter(|last| !last.is_taken);
     let suffix = suffix.map_or(String::new(), |last| format!(": {}", last.text));
     let (kind, level, message) = match turn {
@@ -416,6 +432,9 @@ pub(super) fn resend(
         };
         if !delivery.state.is_final() {
             continue;
+        }
+        if delivery.state == DeliveryState::Dead {
+            dropped::count(work, &delivery, -1)?;
         }
         wake(work, account, &delivery.endpoint)?;
         let Some(mut state) = query::state(&work.txn, account, &delivery.endpoint)? else {

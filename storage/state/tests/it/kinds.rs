@@ -25,6 +25,16 @@ use std::collections::BTreeSet;
 /// Builds a cluster with a row of every kind. Rows that can belong to an account belong to `acme`,
 /// and each document has distinct bytes. Add new kinds last, so that earlier rows keep their bytes.
 fn full() -> World {
+    let mut world = full_19();
+    world.raise_to(20);
+    crate::running::fill_registration(&mut world);
+    let dropped = kedge_model::loss::Change::Drop(Digest::of(b"lost"));
+    world.ok(crate::decisions::admin(), dropped.into());
+    world
+}
+
+/// Like `full`, for cluster version 19.
+fn full_19() -> World {
     let mut world = full_18();
     world.raise_to(19);
     crate::waivers::fill(&mut world);
@@ -289,6 +299,11 @@ fn rows_of_version_18_keep_their_bytes() {
     assert_golden(&full_18(), "rows-v18.txt");
 }
 
+#[test]
+fn rows_of_version_19_keep_their_bytes() {
+    assert_golden(&full_19(), "rows-v19.txt");
+}
+
 /// A difference here is a change to the on-disk format, which needs a new version with a migration.
 /// `UPDATE_GOLDEN=1` adds new rows to the file.
 #[test]
@@ -303,10 +318,10 @@ fn every_kind_keeps_its_bytes() {
         assert!(found.is_empty(), "{keyspace:?} is in use: who owns its rows?");
     }
     if std::env::var_os("UPDATE_GOLDEN").is_some() {
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/testdata/rows-v19.txt");
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/testdata/rows-v20.txt");
         std::fs::write(path, rows(&world, Keyspace::ALL)).unwrap();
     }
-    assert_golden(&world, "rows-v19.txt");
+    assert_golden(&world, "rows-v20.txt");
 }
 
 /// The second store receives the log as bytes, in batches.

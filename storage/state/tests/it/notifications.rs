@@ -285,6 +285,40 @@ fn delivery_is_abandoned_after_two_days_and_can_be_resent() {
     assert_eq!((state.unsent_count, state.failure_count), (0, 0));
 }
 
+fn answer_for_days(world: &mut World, days: u32, result: impl Fn() -> SendResult) {
+    for _ in 0..days * 144 {
+        for taken in take(world) {
+            report(world, &taken, result());
+        }
+
+        // Pruning advances the guarded time.
+        world.now = world.now.plus_ms(600_000);
+        world.ok(node(), Command::Prune);
+    }
+}
+
+#[test]
+fn a_receiver_that_returns_learns_once_how_many_messages_were_dropped() {
+    let mut world = world();
+    (9..=20).for_each(|level| world.raise_to(level));
+    world.ok(ann(), put(target("a", Rhythm::Event, selector("user.image.*"))));
+    event(&mut world, "x");
+    event(&mut world, "y");
+    answer_for_days(&mut world, 3, || SendResult::Failed { pause_ms: 0 });
+    let dropped_count = all(&world).len();
+
+    for name in ["after", "later"] {
+        event(&mut world, name);
+        answer_for_days(&mut world, 1, || SendResult::Delivered);
+    }
+
+    let mut notices = all(&world);
+    notices.retain(|it| it.topics[0].event == "user.notification.messages.dropped");
+    assert_eq!(notices.len(), 1);
+    assert_eq!(notices[0].state, DeliveryState::Delivered);
+    assert_eq!(notices[0].topics[0].details, [("count".to_owned(), dropped_count.to_string())]);
+}
+
 #[test]
 fn a_failing_endpoint_backs_off_without_blocking_others() {
     let mut world = world();

@@ -130,6 +130,34 @@ pub(crate) fn commands() -> Vec<(Caller, Command)> {
     ]
 }
 
+/// Gives the webhook of [`commands`] a registration and an old key.
+pub(crate) fn fill_registration(world: &mut World) {
+    let registration = admission::Registration {
+        url: "https://kedge.acme.svc".into(),
+        is_agent: false,
+        ca_base64: "Y2E=".into(),
+        timeout_s: 10,
+        fail_open: true,
+        exempt: vec!["ingress".into()],
+        is_image_policy: false,
+        has_mutating: true,
+    };
+    let account = || "acme".into();
+    let name = || "prod".to_owned();
+
+    for change in [
+        admission::Change::PutRegistration { account: account(), name: name(), registration },
+        admission::Change::RotateKey {
+            account: account(),
+            name: name(),
+            key_hash: [2; 32],
+            old_key_s: 60,
+        },
+    ] {
+        world.ok(user("ann", "acme"), change.into());
+    }
+}
+
 fn world() -> World {
     let mut world = World::of_version_6();
     world.raise_to(7);

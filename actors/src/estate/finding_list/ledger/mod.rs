@@ -99,7 +99,12 @@ impl Estate {
     }
 
     async fn holdings(&self, baseline: Baseline) -> Result<Option<Holdings>, Fault> {
-        let bytes = self.indexer.shared.get_document(baseline.blob).await?;
+        let bytes = match self.indexer.shared.get_document(baseline.blob).await.map_err(Fault::from)
+        {
+            // The next period starts a new baseline.
+            Err(error) if error.is_lost_document() => return Ok(None),
+            bytes => bytes?,
+        };
         off_thread(move || Ok(Holdings::decode(&bytes))).await
     }
 

@@ -3,48 +3,111 @@
 use super::address::{KEY_IN_HEADER, PATH_ANNOTATION, WebhookAddress, agent_path};
 use super::{AdmissionRule, AdmissionWebhook};
 use crate::anchore::users::Secret;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
 /// Maximum webhook timeout that Kubernetes allows, in seconds.
-pub const TIMEOUT_S_MAX: u32 = 30;
+const TIMEOUT_S_MAX: u32 = 30;
 /// The Service that `install agent` creates by default.
 const AGENT_SERVICE: &str = "kedge-agent";
 const HTTPS_PORT: u16 = 443;
 
+const TIMEOUT_S_DEFAULT: u32 = 10;
+
 /// Returns true if `name` has only the characters of a Kubernetes namespace.
-#[must_use]
-pub fn is_namespace(name: &str) -> bool {
+fn is_namespace(name: &str) -> bool {
     let is_plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
     !name.is_empty() && name.chars().all(is_plain)
 }
 
 /// The settings with which Kubernetes calls a webhook.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(utoipa::ToSchema), schema(as = AdmissionRegistration))]
+#[serde(deny_unknown_fields)]
 pub struct ManifestOptions {
     /// URL at which Kubernetes reaches the nodes or their agent.
     pub url: String,
     /// Treats `url` as an agent, even if it is not the agent's default Service.
+    #[serde(rename = "agent")]
     pub is_agent: bool,
     /// Base64 of the CA certificate; empty for public CAs.
     pub ca_base64: String,
+    /// How long Kubernetes waits for a response, in seconds.
+    #[serde(rename = "timeout_seconds")]
     pub timeout_s: u32,
     /// Allows all pods while the webhook is unreachable.
     pub fail_open: bool,
     /// Namespaces to exempt in addition to `kube-system`.
     pub exempt: Vec<String>,
+    /// Whether the configuration is a kubeconfig for the `ImagePolicyWebhook` admission plugin.
+    #[serde(rename = "image_policy")]
+    pub is_image_policy: bool,
+    /// Whether the cluster may have a mutating webhook, which the configuration must then replace.
+    #[serde(rename = "mutating")]
+    pub has_mutating: bool,
 }
 
 impl ManifestOptions {
-    /// Returns the webhook configurations as YAML. `webhook` must contain its new key.
+    /// Returns the default options.
     #[must_use]
-    pub fn manifest(&self, webhook: &AdmissionWebhook) -> String {
-        manifest(webhook, &Endpoint::new(node_path(webhook), self), self)
+    pub fn new(url: &str) -> Self {
+        Self {
+            url: url.to_owned(),
+            is_agent: false,
+            ca_base64: String::new(),
+            timeout_s: TIMEOUT_S_DEFAULT,
+            fail_open: false,
+            exempt: vec!["kedge".to_owned()],
+            is_image_policy: false,
+            has_mutating: false,
+        }
     }
 
-    /// Returns a kubeconfig for the `ImagePolicyWebhook` admission plugin.
+    /// Returns the options from which the renewal of a webhook starts. If none are stored, it is
+    /// unknown whether a rule has ever pinned tags.
     #[must_use]
-    pub fn kubeconfig(&self, webhook: &AdmissionWebhook) -> String {
-        kubeconfig(&Endpoint::new(node_path(webhook), self))
+    pub fn of(webhook: &AdmissionWebhook, default_url: &str) -> Self {
+        let unknown = || Self { has_mutating: true, ..Self::new(default_url) };
+        webhook.registration.clone().unwrap_or_else(unknown)
+    }
+
+    /// Fails with a message if Kubernetes would reject the options.
+    pub fn check(&self) -> Result<(), String> {
+        let host = self.url.split_once("://").map(|(_, rest)| rest).unwrap_or_default();
+        if host.is_empty() || host.contains(['?', '#', '@', ' ']) {
+            return Err(
+                "the webhook's URL must have the form https://HOST[:PORT][/PATH]".to_owned()
+            );
+        }
+        if !(1..=TIMEOUT_S_MAX).contains(&self.timeout_s) {
+            return Err(format!("the timeout must be between 1 and {TIMEOUT_S_MAX} seconds"));
+        }
+        if let Some(name) = self.exempt.iter().find(|name| !is_namespace(name)) {
+            return Err(format!("'{name}' is not a valid namespace name"));
+        }
+
+        let is_base64 = |c: char| c.is_ascii_alphanumeric() || "+/=".contains(c);
+        if !self.ca_base64.chars().all(is_base64) {
+            return Err("ca_base64 is not valid base64".to_owned());
+        }
+        Ok(())
+    }
+
+    /// Returns the options to store after a configuration for these rules was generated.
+    #[must_use]
+    pub fn for_rules(self, rules: &[AdmissionRule]) -> Self {
+        Self { has_mutating: self.has_mutating || rules.iter().any(AdmissionRule::pins), ..self }
+    }
+
+    /// Returns the configuration as YAML. `webhook` must contain its new key.
+    #[must_use]
+    pub fn manifest(&self, webhook: &AdmissionWebhook) -> String {
+        let endpoint = Endpoint::new(node_path(webhook), self);
+        if self.is_image_policy {
+            kubeconfig(&endpoint)
+        } else {
+            manifest(webhook, &endpoint, self)
+        }
     }
 
     /// Returns true if Kubernetes calls an agent, so that the webhook URL does not contain the key.
@@ -188,11 +251,28 @@ fn manifest(
 ) -> String {
     let validating = configuration(webhook, endpoint, false, options);
     if !webhook.rules.iter().any(AdmissionRule::pins) {
-        return validating;
+        let removal = if options.has_mutating { empty_mutating(webhook) } else { String::new() };
+        return format!("{validating}{removal}");
     }
+
     let mutating = configuration(webhook, endpoint, true, options);
     // Request reinvocation, because a later webhook may add containers.
     format!("{validating}---\n{mutating}    reinvocationPolicy: IfNeeded\n")
+}
+
+/// `kubectl apply` cannot delete an object, and a remaining webhook would have a revoked key.
+fn empty_mutating(webhook: &AdmissionWebhook) -> String {
+    let object = quoted(&format!("kedge-{}", webhook.name));
+    format!(
+        "---
+# No rule pins tags. This removes the mutating webhook, if there is one.
+apiVersion: admissionregistration.k8s.io/v1
+kind: MutatingWebhookConfiguration
+metadata:
+  name: {object}
+webhooks: []
+"
+    )
 }
 
 fn configuration(
@@ -267,22 +347,11 @@ mod tests {
 
     const PATH: &str = "/kedge/v1/admission/Team_A/prod/kwh_Secret";
 
-    fn options(url: &str) -> ManifestOptions {
-        ManifestOptions {
-            url: url.to_owned(),
-            is_agent: false,
-            ca_base64: String::new(),
-            timeout_s: 10,
-            fail_open: false,
-            exempt: vec!["kedge".to_owned()],
-        }
-    }
-
     fn printed(base: &str, agent: bool) -> String {
         let webhook = serde_json::json!({"name": "prod", "account_name": "Team_A", "unmatched": "allow",
             "rules": [{"name": "all", "pin": "on"}],
             "created_at": "2026-01-01T00:00:00Z", "last_updated": "2026-01-01T00:00:00Z"});
-        let options = ManifestOptions { is_agent: agent, ..options(base) };
+        let options = ManifestOptions { is_agent: agent, ..ManifestOptions::new(base) };
         manifest(
             &serde_json::from_value(webhook).unwrap(),
             &Endpoint::new(PATH, &options),
@@ -333,7 +402,7 @@ mod tests {
 
     #[test]
     fn the_kubeconfig_has_the_key_as_a_token() {
-        let text = kubeconfig(&Endpoint::new(PATH, &options("https://node")));
+        let text = kubeconfig(&Endpoint::new(PATH, &ManifestOptions::new("https://node")));
         assert!(text.contains(r#"server: "https://node/kedge/v1/admission/Team_A/prod/bearer""#));
         assert!(text.contains(r#"user: {token: "kwh_Secret"}"#), "{text}");
     }

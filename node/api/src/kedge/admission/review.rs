@@ -2,9 +2,11 @@
 //!
 //! A JSON tree can take 80 times the size of its text. Most of a pod's data is in arrays that
 //! admission never reads (`env`, `ports`, `managedFields`). Inside arrays, the parser therefore
-//! keeps only the paths to an `image` or `metadata` key. A kept element stays at its index, because
+//! keeps only the paths to an `image` or `metadata` key, and the keys that select an operating
+//! system. A kept element stays at its index, because
 //! patches refer to elements by index.
 
+use super::windows;
 use serde::Deserialize;
 use serde::de::{DeserializeSeed, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 use serde_json::{Map, Value, json};
@@ -42,7 +44,8 @@ pub enum ParsedReview {
 pub fn parse_review(bytes: &[u8]) -> Result<ParsedReview, serde_json::Error> {
     let used = Cell::new(0);
     let mut parser = serde_json::Deserializer::from_slice(bytes);
-    let parsed = Pruner { used: &used, is_in_array: false }.deserialize(&mut parser);
+    let parsed =
+        Pruner { used: &used, is_in_array: false, keeps_all: false }.deserialize(&mut parser);
     if used.get() > REVIEW_TREE_BYTES_MAX {
         return denial(bytes).map(ParsedReview::Denied);
     }
@@ -96,6 +99,7 @@ impl Subtree {
 struct Pruner<'a> {
     used: &'a Cell<usize>,
     is_in_array: bool,
+    keeps_all: bool,
 }
 
 impl Pruner<'_> {
@@ -150,7 +154,7 @@ impl<'de> Visitor<'de> for Pruner<'_> {
     fn visit_seq<A: SeqAccess<'de>>(self, mut elements: A) -> Result<Subtree, A::Error> {
         let (mut kept, mut index, mut before) = (Vec::new(), 0, self.used.get());
         while let Some(element) = elements.next_element_seed(Self { is_in_array: true, ..self })? {
-            if element.is_relevant {
+            if element.is_relevant || self.keeps_all {
                 self.charge::<A::Error>((index + 1 - kept.len()) * ELEMENT_BYTES)?;
                 kept.resize(index, Value::Null);
                 kept.push(element.value);
@@ -167,10 +171,11 @@ impl<'de> Visitor<'de> for Pruner<'_> {
         self.charge::<A::Error>(OBJECT_BYTES)?;
         let (mut kept, mut is_relevant) = (Map::new(), false);
         while let Some(key) = entries.next_key::<String>()? {
-            let is_wanted = key == "image" || key == "metadata";
+            let keeps_all = self.keeps_all || windows::KEYS.contains(&key.as_str());
+            let is_wanted = keeps_all || key == "image" || key == "metadata";
             let is_in_array = self.is_in_array && !is_wanted;
             let before = self.used.get();
-            let entry = entries.next_value_seed(Self { is_in_array, ..self })?;
+            let entry = entries.next_value_seed(Self { is_in_array, keeps_all, ..self })?;
             is_relevant |= is_wanted || entry.is_relevant;
             if is_in_array
                 && !entry.is_relevant

@@ -124,9 +124,10 @@ fn write_list(out: &mut String, heading: &str, items: Vec<String>) {
 }
 
 /// Keeps text from an image from becoming markup, HTML, a link or a mention.
-fn escape(text: &str) -> String {
+#[must_use]
+pub fn escape(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
-    for character in text.replace("://", ":\u{200b}//").chars() {
+    for character in text.replace("://", ":\u{200b}//").replace("www.", "www\u{200b}.").chars() {
         match character {
             '\\' | '`' | '*' | '_' | '[' | ']' | '<' | '>' | '|' | '#' | '~' | '&' | '$' => {
                 escaped.extend(['\\', character]);

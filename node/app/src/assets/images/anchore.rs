@@ -227,7 +227,11 @@ async fn add_image(
         // A role that is limited to teams can add images only from a registry.
         cx.allow(caller, Permission::CreateImage)?;
         let AnalysisArchiveSource { digest } = archive;
-        return Ok(anchore_image(archives::restore_image(cx, caller, digest).await?));
+        let view = archives::restore_image(cx, caller, digest).await?;
+        if auto_subscribe == Some(true) {
+            watch_tags(cx, caller, &view).await?;
+        }
+        return Ok(anchore_image(view));
     }
     if let Some(ImageSource { tag: None, digest: None, archive: None, import: Some(import) }) =
         &source
@@ -252,6 +256,9 @@ async fn add_image(
         };
         let view =
             imports::finish_image_import(cx, caller, id, &part_digests(contents), &new).await?;
+        if auto_subscribe == Some(true) {
+            watch_tags(cx, caller, &view).await?;
+        }
         return imports::to_response(cx, view, None);
     }
     let (source, dockerfile) = registry_source(image_type.as_deref(), source)?;
@@ -264,6 +271,16 @@ async fn add_image(
         subscriptions::watch_tag(cx, caller, submission.tag_name()).await?;
     }
     Ok(anchore_image(submission.view(cx, image)?))
+}
+
+/// Subscribes to the tags of an image that was not added from a registry.
+async fn watch_tags(cx: &Context, caller: &Identity, view: &ImageView) -> Result<(), AppError> {
+    let placeholder = crate::text::untagged(&view.image.digest);
+    for seen in view.tags.iter().filter(|seen| seen.tag != placeholder) {
+        let name = (seen.registry.clone(), seen.repository.clone(), seen.tag.clone());
+        subscriptions::watch_tag(cx, caller, name).await?;
+    }
+    Ok(())
 }
 
 /// Deletes images and all their data, one at a time. Returns one result for each digest.

@@ -9,7 +9,7 @@ use crate::findings::search::anchore::to_search_coverage;
 use crate::findings::teams;
 use crate::handler::Handlers;
 use crate::identity::Identity;
-use crate::runtime::inventory::running::running_counts;
+use crate::runtime::inventory::running::{require_placement, running_counts};
 use crate::{Context, cursor};
 use kedge_actors::estate::{ImageFilter, ImagePlace, IndexCoverage, Order};
 use kedge_api::anchore::images::{AnchoreImage, VerdictAction};
@@ -96,6 +96,10 @@ async fn search_images(
         None => (text, None),
     });
     let running = running.unwrap_or(false);
+    if running {
+        require_placement(cx, &caller.account).await?;
+    }
+
     // A running image matches even if its tag has moved to another image.
     let history = running || history.unwrap_or(false);
     teams::check_filter(cx, caller, &team).await?;

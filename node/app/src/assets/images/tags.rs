@@ -112,7 +112,10 @@ pub(super) async fn list_tags(
     let since = search.analyzed_since.as_deref().map(|text| time("analyzed_since", text));
     let since = since.transpose()?;
     let running = match search.running {
-        Some(_) => Some(running::running_counts(cx, caller).await?),
+        Some(_) => {
+            running::require_placement(cx, &caller.account).await?;
+            Some(running::running_counts(cx, caller).await?)
+        }
         None => None,
     };
     let account = caller.account.clone();

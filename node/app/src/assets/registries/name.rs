@@ -61,12 +61,15 @@ fn canonical_host(host: &str) -> String {
     }
 }
 
+fn is_port(text: &str) -> bool {
+    !text.starts_with('+') && text.parse::<u16>().is_ok_and(|port| port > 0)
+}
+
 pub(super) fn is_valid_host(host: &str) -> bool {
     if let Some(rest) = host.strip_prefix('[') {
         let Some((address, port)) = rest.split_once(']') else { return false };
-        let port = port.strip_prefix(':').unwrap_or("1");
         return address.parse::<std::net::Ipv6Addr>().is_ok()
-            && port.parse::<u16>().is_ok_and(|port| port > 0);
+            && (port.is_empty() || port.strip_prefix(':').is_some_and(is_port));
     }
     let (name, port) = host.split_once(':').unwrap_or((host, "1"));
     let label = |label: &str| {
@@ -75,7 +78,7 @@ pub(super) fn is_valid_host(host: &str) -> bool {
             && !label.ends_with('-')
             && label.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'-' || b == b'_')
     };
-    port.parse::<u16>().is_ok_and(|port| port > 0) && name.split('.').all(label)
+    is_port(port) && name.split('.').all(label)
 }
 
 fn is_valid_segment(segment: &str) -> bool {

@@ -170,6 +170,8 @@ async fn delete_policy(
     DeletePolicy { policy_id: id }: DeletePolicy,
 ) -> Result<(), AppError> {
     let account = caller.account.clone();
+    crate::runtime::admission::check_policy_unused(cx, &account, &id)?;
+
     cx.propose(caller.caller(), Command::DeletePolicy { account, id }).await?;
     Ok(())
 }

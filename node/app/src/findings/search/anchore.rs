@@ -9,7 +9,7 @@ use crate::findings::vulnerabilities::anchore::{Ratings, to_nvd_data, to_vendor_
 use crate::handler::{Handlers, Serialized, large, unknown};
 use crate::identity::Identity;
 use kedge_actors::estate::{IndexCoverage, PackageFilter, Window};
-use kedge_actors::feeds::search::{Record, Search};
+use kedge_actors::feeds::search::{Record, Search, affects};
 use kedge_api::anchore::search as api;
 use kedge_api::anchore::search::{
     Operations, QueryImagesByPackage, QueryVulnerabilities, SEARCH_IDS_MAX, SEARCH_PAGE_MAX,
@@ -138,10 +138,20 @@ pub(super) fn affected_versions(row: &Affected) -> Vec<String> {
 }
 
 /// Splits a record into one item for each scope, which the contract calls a namespace.
-fn split_by_scope(record: &Record, namespaces: &[String]) -> Vec<api::StandaloneVulnerability> {
+/// Omits the scopes in which no row is selected.
+fn split_by_scope(
+    record: &Record,
+    namespaces: &[String],
+    is_selected: impl Fn(&Affected) -> bool,
+) -> Vec<api::StandaloneVulnerability> {
     let vulnerability = &record.advisory.vulnerability;
-    let mut scopes: Vec<String> =
-        record.advisory.affected.iter().map(|row| row.scope.label()).collect();
+    let mut scopes: Vec<String> = record
+        .advisory
+        .affected
+        .iter()
+        .filter(|row| is_selected(row))
+        .map(|row| row.scope.label())
+        .collect();
     scopes.sort_unstable();
     scopes.dedup();
     scopes.retain(|scope| namespaces.is_empty() || namespaces.contains(scope));
@@ -215,18 +225,16 @@ async fn query_vulnerabilities(
     }
     let kedge_not_checked = not_checked(&search::missing_kev_gap(cx).await?);
     large(move || {
-        let mut items: Vec<_> =
-            records.iter().flat_map(|record| split_by_scope(record, &namespaces)).collect();
-        if package.is_some() || version.is_some() {
-            items.retain(|item| {
-                item.affected_packages.iter().any(|row| {
-                    package.as_ref().is_none_or(|name| *name == row.name)
-                        && version
-                            .as_ref()
-                            .is_none_or(|v| row.version == "*" || row.version.contains(v))
-                })
-            });
-        }
+        let is_selected = |row: &Affected| match (&package, &version) {
+            (Some(name), _) if *name != row.package => false,
+            (_, Some(version)) => affects(row, version),
+            (Some(_), None) => row.verdict != Verdict::Unaffected,
+            (None, None) => true,
+        };
+        let items =
+            records.iter().flat_map(|record| split_by_scope(record, &namespaces, is_selected));
+
+        let mut items: Vec<_> = items.collect();
         items.sort_by(|a, b| (&b.id, &b.namespace).cmp(&(&a.id, &a.namespace)));
         let Window { skip, limit } = page.window();
         let has_more = items.len() > skip.saturating_add(limit);

@@ -11,7 +11,7 @@ use crate::findings::search::anchore::{
 };
 use crate::handler::{Handlers, Serialized, large};
 use crate::identity::Identity;
-use crate::runtime::inventory::running::running_counts;
+use crate::runtime::inventory::running::{require_placement, running_counts};
 use kedge_actors::estate::{Occurrence, VulnerabilitySelector, Window};
 use kedge_actors::feeds::search::{Record, Search};
 use kedge_api::anchore::search::SEARCH_PAGE_MAX;
@@ -20,6 +20,8 @@ use kedge_api::kedge::search as api;
 use kedge_api::kedge::search::{Operations, QueryImagesByVulnerability, SearchVulnerabilities};
 use kedge_artifact::advisory::{Affected, FixState, Verdict, VulnerabilityStatus};
 use kedge_artifact::finding::Finding;
+use kedge_artifact::package::PackageKind;
+use kedge_artifact::purl;
 use kedge_artifact::time::Timestamp;
 
 pub(crate) fn handlers() -> Handlers<Operations> {
@@ -74,6 +76,9 @@ async fn query_images_by_vulnerability(
         estate.with_vulnerability(&caller.account, selector, matches, search_window).await?;
     let digests = found.images.iter().map(|(image, _)| image.digest).collect();
     let verdicts = estate.verdicts(&caller.account, digests).await?;
+    if running_only {
+        require_placement(cx, &caller.account).await?;
+    }
     let containers = running_counts(cx, caller).await?;
     if filters_images {
         found.images.retain(|(image, _)| {
@@ -160,11 +165,12 @@ async fn search_vulnerabilities(
     let malformed = |name: &str, problem: String| {
         AppError::Malformed(format!("query parameter {name}: {problem}"))
     };
+    let (distribution, version) =
+        purl.as_deref().map(purl::namespace_and_version).unwrap_or_default();
     let purl = purl.as_deref().map(|text| {
-        kedge_artifact::purl::package(text)
-            .map(|(_, name)| name)
-            .ok_or_else(|| malformed("purl", "expected pkg:TYPE/NAME".to_owned()))
+        purl::package(text).ok_or_else(|| malformed("purl", "expected pkg:TYPE/NAME".to_owned()))
     });
+    let (purl_type, purl_name) = purl.transpose()?.unzip();
     let since = since.as_deref().map(|text| {
         text.parse::<Timestamp>().map_err(|error| malformed("since", error.to_string()))
     });
@@ -178,7 +184,10 @@ async fn search_vulnerabilities(
     });
     let search = Search {
         ids: id,
-        package: purl.transpose()?.or(package),
+        package: purl_name.or(package),
+        kind: purl_type.as_deref().and_then(PackageKind::of_purl_type),
+        distribution,
+        version,
         scope,
         severity: parse_severity(minimum_severity.as_deref())?,
         kev,

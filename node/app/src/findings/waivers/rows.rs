@@ -131,7 +131,12 @@ pub(super) async fn visible(
 
     let mut warnings = Vec::new();
     if cx.allow(caller, Permission::GetPolicy).is_ok() {
-        rows.extend(allowlists::rows(cx, &caller.account).await?);
+        match allowlists::rows(cx, &caller.account).await {
+            Err(AppError::Fault(fault)) if fault.is_lost_document() => {
+                warnings.push("Allowlists are omitted: the active policy is lost.".to_owned());
+            }
+            listed => rows.extend(listed?),
+        }
     } else {
         rows.retain(|row| row.waiver.kind != WaiverKind::Signer || row.waiver.request.is_some());
         warnings.push("Allowlists and signers are omitted: they require getPolicy.".to_owned());

@@ -1,8 +1,9 @@
 //! Anchore API handlers for applications, versions and artifacts.
 
+use super::find_artifact;
 use super::{
-    ArtifactName, Composition, Member, find_application, find_version, list_versions,
-    load_composition, put_application, put_version, results, update_members, vulnerability_report,
+    ArtifactName, Composition, find_application, find_version, list_versions, load_composition,
+    put_application, put_version, results, update_members, vulnerability_report,
 };
 use crate::Context;
 use crate::assets::images::anchore::analysis_status;
@@ -285,11 +286,8 @@ async fn add_artifact_to_application_version(
     let artifact = parse_artifact_name(&body)?;
     let add = std::slice::from_ref(&artifact);
     let composition = update_members(cx, caller, &id, &name, add, Vec::new()).await?;
-    let is_added = |member: &&Member| match &artifact {
-        ArtifactName::Image(name) | ArtifactName::Source(name) => member.key() == *name,
-        ArtifactName::Tag(name) => member.display_name().ends_with(name.as_str()),
-    };
-    let member = composition.members.iter().find(is_added).or(composition.members.last());
+    let added = find_artifact(cx, &composition.version, &artifact)?.id();
+    let member = composition.members.iter().find(|member| member.association.id == added);
     let member = member.ok_or_else(|| {
         AppError::Malformed("no artifact was added to the application version".to_owned())
     })?;

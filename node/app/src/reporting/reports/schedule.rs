@@ -35,26 +35,43 @@ async fn check_schedules(cx: &Context) -> Result<(), AppError> {
     let duty = cx.system().duty();
     let is_leader = duty.is_leader && duty.is_settled;
     for account in cx.handle().read(account::list)? {
-        let reports = cx.handle().read(|view| state::list(view, &account.name))?;
-        if reports.is_empty() || account.state != AccountState::Enabled {
-            continue;
-        }
-        fail_interrupted_runs(cx, &account.name, is_leader).await?;
-        if !is_leader {
-            continue;
-        }
-        let (now, guarded) = (cx.now(), cx.system().guarded_now()?);
-        for report in reports {
-            // A clock that was ahead can leave the schedule in the future. A new run resets it.
-            let is_stranded = is_future(report.begun_at, now);
-            if reports::next_run(&report).is_some_and(|at| at <= guarded || is_stranded) {
-                let (account, name) = (report.account, report.name);
-                let begin = Change::Begin { account, name, is_scheduled: true };
-                begin_run(cx, Caller::Node(cx.system().node()), begin).await?;
-            }
+        if account.state == AccountState::Enabled
+            && let Err(error) = check_account(cx, &account.name, is_leader).await
+        {
+            tracing::warn!(account = %account.name, %error, "failed to check scheduled reports, retrying");
         }
     }
     Ok(())
+}
+
+async fn check_account(
+    cx: &Context,
+    account: &AccountName,
+    is_leader: bool,
+) -> Result<(), AppError> {
+    let reports = cx.handle().read(|view| state::list(view, account))?;
+    if reports.is_empty() {
+        return Ok(());
+    }
+    fail_interrupted_runs(cx, account, is_leader).await?;
+    if !is_leader {
+        return Ok(());
+    }
+
+    let now = cx.now();
+    let guarded = cx.system().guarded_now()?;
+    let mut result = Ok(());
+    for report in reports {
+        // A clock that was ahead can leave the schedule in the future. A new run resets it.
+        let is_stranded = is_future(report.begun_at, now);
+        if reports::next_run(&report).is_some_and(|at| at <= guarded || is_stranded) {
+            let begin =
+                Change::Begin { account: report.account, name: report.name, is_scheduled: true };
+            result =
+                result.and(begin_run(cx, Caller::Node(cx.system().node()), begin).await.map(drop));
+        }
+    }
+    result
 }
 
 /// Fails the runs that cannot finish.

@@ -114,22 +114,33 @@ pub(super) enum PlatformResult {
     Failed(String),
     /// The result cannot be determined at this time.
     Unknown(String),
+    /// The image failed, and some or all of it was not checked. The stricter response applies.
+    FailedAndUnknown(String),
 }
 
 impl PlatformResult {
     /// A greater rank is a worse result. Among equal outcomes, it selects the most informative reason.
-    pub(super) const fn rank(&self, rule: &Rule) -> (Outcome, u8) {
+    pub(super) fn rank(&self, rule: &Rule) -> (Outcome, u8) {
         match self {
             Self::Passed(None) => (Outcome::Allow, 0),
             Self::Passed(Some(_)) => (Outcome::Warn, 1),
             Self::Unknown(_) => (rule.unknown, 2),
             Self::Failed(_) => (rule.failed, 3),
+            Self::FailedAndUnknown(_) => (rule.failed.max(rule.unknown), 3),
+        }
+    }
+
+    /// Returns the reason if the image failed.
+    pub(super) fn failure(&self) -> Option<&str> {
+        match self {
+            Self::Failed(reason) | Self::FailedAndUnknown(reason) => Some(reason),
+            Self::Passed(_) | Self::Unknown(_) => None,
         }
     }
 
     /// Returns true if no other result can be worse.
     pub(super) fn is_final(&self, rule: &Rule) -> bool {
-        matches!(self, Self::Failed(_)) && is_failure_final(rule)
+        self.failure().is_some() && is_failure_final(rule)
     }
 
     /// Prefixes the reason with the platform or tag that it applies to.
@@ -139,6 +150,7 @@ impl PlatformResult {
             Self::Passed(reason) => Self::Passed(reason.map(prefix)),
             Self::Failed(reason) => Self::Failed(prefix(reason)),
             Self::Unknown(reason) => Self::Unknown(prefix(reason)),
+            Self::FailedAndUnknown(reason) => Self::FailedAndUnknown(prefix(reason)),
         }
     }
 }
@@ -158,7 +170,8 @@ fn worst_outcome(rule: &Rule, results: Vec<PlatformResult>) -> (Outcome, String)
         PlatformResult::Passed(None) => "the image passed".to_owned(),
         PlatformResult::Passed(Some(reason))
         | PlatformResult::Unknown(reason)
-        | PlatformResult::Failed(reason) => reason,
+        | PlatformResult::Failed(reason)
+        | PlatformResult::FailedAndUnknown(reason) => reason,
     };
     if rule.mode == Mode::Audit && outcome != Outcome::Allow {
         return (Outcome::Allow, format!("audit, would {}: {reason}", outcome.as_str()));
@@ -246,6 +259,14 @@ async fn evaluate_platforms(
     let account = &review.webhook.account;
     let (mut members, reference) = resolve_image(cx, review, rule, image, progress).await?;
     progress.results.extend(members.missing.map(PlatformResult::Unknown));
+    let skipped = members.listed.as_ref().and_then(|listed| listed.skipped.first());
+    if let Some(skipped) = skipped.filter(|_| review.workload.is_for_windows) {
+        let platform = &skipped.platform;
+        let reason =
+            format!("the pod runs on Windows, and the image for {platform} is not analyzed");
+        progress.results.push(PlatformResult::Unknown(reason));
+    }
+
     let mut names: Option<PolicyNames> = None;
     for digest in members.digests {
         if !members.is_index {
@@ -271,7 +292,7 @@ async fn evaluate_platforms(
                 };
                 let result = apply_rule(cx, review, rule, &image, names, progress).await?;
 
-                if !matches!(result, PlatformResult::Failed(_)) {
+                if result.failure().is_none() {
                     let images =
                         members.listed.take().map(|it| it.skipped.clone()).unwrap_or_default();
                     for tag in &names.tags {
@@ -287,7 +308,7 @@ async fn evaluate_platforms(
                     result
                 }
             }
-            Err(failure) => PlatformResult::Failed(failure),
+            Err(failure) => PlatformResult::FailedAndUnknown(failure),
         };
         let is_decided = result.is_final(rule);
         progress.results.push(result);

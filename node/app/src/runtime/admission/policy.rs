@@ -83,8 +83,7 @@ pub(super) async fn apply_rule(
     let mut worst: Option<(PlatformResult, Option<Evaluation>, String)> = None;
     for tag in names.tags.clone() {
         let location = progress.location.as_ref();
-        let (mut result, verdict) =
-            apply_policy(cx, review, image, &tag, &rule.policy, location).await?;
+        let (mut result, verdict) = apply_policy(cx, review, image, &tag, rule, location).await?;
 
         if let Some((known, _, _)) = &worst {
             if result.rank(rule) <= known.rank(rule) {
@@ -109,9 +108,9 @@ pub(super) async fn apply_rule(
         return Ok(PlatformResult::Unknown(reason.to_owned()));
     };
     progress.verdicts.extend(verdict);
-    if let PlatformResult::Failed(reason) = &result {
+    if let Some(reason) = result.failure() {
         let policy = rule.policy.clone();
-        let reason = reason.clone();
+        let reason = reason.to_owned();
         progress.stopped = Some(StoppedImage { digest: image.digest, tag, policy, reason });
     }
     Ok(result)
@@ -122,10 +121,11 @@ async fn apply_policy(
     review: &ReviewContext<'_>,
     image: &Image,
     tag: &str,
-    policy: &str,
+    rule: &Rule,
     location: Option<&Location>,
 ) -> Result<(PlatformResult, Option<Evaluation>), AppError> {
     let account = &image.account;
+    let policy = rule.policy.as_str();
     let Some(policy) = rule_policy(cx, account, policy)? else {
         let reason = match policy {
             "" => format!("account {account} has no active policy"),
@@ -163,7 +163,12 @@ async fn apply_policy(
         ),
         Some(Action::Go) => PlatformResult::Passed(stale),
         Some(Action::Warn) => PlatformResult::Passed(Some(warning)),
-        Some(Action::Stop) => PlatformResult::Failed(reason),
+        Some(Action::Stop) => match &summary.gap {
+            Some(gap) if rule.unknown > rule.failed => {
+                PlatformResult::FailedAndUnknown(format!("{reason}; {gap}"))
+            }
+            Some(_) | None => PlatformResult::Failed(reason),
+        },
         None => PlatformResult::Unknown(reason),
     };
     Ok((result, Some(verdict)))
@@ -184,10 +189,14 @@ async fn verdict_summary(
         let cached = newest.as_ref().and_then(|newest| caches.summaries.get(&newest.details));
         match (cached, newest, &guard) {
             (Some(cached), Some(newest), _) => return Ok((cached, newest)),
-            (None, Some(newest), Some(_)) => {
-                return Ok((load_summary(cx, image, &newest).await?, newest));
-            }
-            (_, None, Some(_)) => {
+            (_, newest, Some(_)) => {
+                if let Some(newest) = newest {
+                    match load_summary(cx, image, &newest).await {
+                        Err(AppError::Fault(fault)) if fault.is_lost_document() => {}
+                        summary => return Ok((summary?, newest)),
+                    }
+                }
+
                 let memory = evaluator.memory_budget();
                 let verdict =
                     evaluator.evaluate(image, tag, Some(policy), !is_dry_run, &memory).await?;

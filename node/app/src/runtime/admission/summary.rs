@@ -12,17 +12,18 @@ pub(super) struct VerdictSummary {
     pub(super) action: Option<Action>,
     pub(super) reason: String,
     pub(super) lacks_signature: bool,
+    /// Describes the first part of the image that was not checked.
+    pub(super) gap: Option<String>,
 }
 
 /// Returns the verdict's action, and the first findings that caused it as the reason.
 pub(super) fn summarize(verdict: &Evaluation) -> VerdictSummary {
     let action = verdict.final_action;
-    let gaps = verdict.not_checked();
+    let gap = verdict.not_checked().first().map(|first| truncate(&format!("not checked: {first}")));
     if verdict.outcome() == Outcome::Incomplete
-        && let Some(first) = gaps.first()
+        && let Some(reason) = gap.clone()
     {
-        let reason = truncate(&format!("not checked: {first}"));
-        return VerdictSummary { action: None, reason, lacks_signature: false };
+        return VerdictSummary { action: None, reason, lacks_signature: false, gap };
     }
     let deciding = || {
         verdict.findings.iter().filter(|finding| finding.action == action && !finding.allowlisted)
@@ -50,7 +51,7 @@ pub(super) fn summarize(verdict: &Evaluation) -> VerdictSummary {
             format!("{}{more}", first.join("; "))
         }
     };
-    VerdictSummary { action: Some(action), reason, lacks_signature: lacks_signature(verdict) }
+    VerdictSummary { action: Some(action), reason, lacks_signature: lacks_signature(verdict), gap }
 }
 
 pub(super) fn denial_reason(entry: &str) -> String {

@@ -1,6 +1,7 @@
 //! Extracts the images from a Kubernetes object of any kind.
 
 use crate::limits::{IMAGES_REVIEWED_MAX, OBJECT_DEPTH_MAX};
+use kedge_api::kedge::admission::runs_on_windows;
 use serde_json::{Map, Value};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,6 +23,7 @@ pub(super) struct Workload {
     pub(super) images: BTreeSet<String>,
     /// Whether the object exceeds the limit on images or on nesting depth.
     pub(super) is_truncated: bool,
+    pub(super) is_for_windows: bool,
 }
 
 impl Workload {
@@ -88,6 +90,7 @@ impl Workload {
             self.images.insert(image.to_owned());
         }
         if is_pod {
+            self.is_for_windows |= runs_on_windows(spec);
             let account = spec.get("serviceAccountName").and_then(Value::as_str);
             self.service_accounts.insert(account.unwrap_or("default").to_owned());
         }

@@ -228,7 +228,10 @@ async fn report_response(
             let memory = checks::verdict_memory(cx);
             let mut reports = Vec::with_capacity(images.len());
             for image in images {
-                reports.push(harbor::build_image_report(cx, caller, &id, image, &memory).await?);
+                for name in harbor::report_names(cx, &id, image)? {
+                    reports
+                        .push(harbor::build_image_report(cx, caller, name, image, &memory).await?);
+                }
             }
             let report = large(move || Ok(vulnerability_report(&id, now, &reports))).await?;
             Ok(Response::from(report).with_header(CONTENT_TYPE, media))

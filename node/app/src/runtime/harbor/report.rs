@@ -4,7 +4,7 @@ use crate::error::AppError;
 use crate::findings::vulnerabilities::{cvss2_scores, cvss3_scores};
 use crate::limits::{HARBOR_FINDINGS_MAX, HARBOR_TEXT_CHARS_MAX, HARBOR_WORD_CHARS_MAX};
 use crate::runtime::harbor::adapter::scanner;
-use crate::runtime::harbor::rating::Stop;
+use crate::runtime::harbor::rating::{Stop, message_id};
 use crate::runtime::harbor::{ImageReport, ScanId};
 use kedge_api::anchore::vulnerabilities::NOT_CHECKED;
 use kedge_api::harbor::scans::{
@@ -14,7 +14,11 @@ use kedge_artifact::advisory::{FixState, SeverityRank};
 use kedge_artifact::finding::Finding;
 use kedge_artifact::not_checked::NotChecked;
 use kedge_artifact::time::Timestamp;
+use serde_json::{Map, Value};
 use std::collections::{BTreeMap, HashMap};
+
+/// Starts the ID of each item with which the policy blocks an image.
+const POLICY_PREFIX: &str = "POLICY-";
 
 fn artifact(id: &ScanId) -> ScanArtifact {
     ScanArtifact {
@@ -71,16 +75,26 @@ pub(super) fn vulnerability_report(
 }
 
 fn image_items(report: &ImageReport) -> Vec<(SeverityRank, VulnerabilityItem)> {
-    let rated = report.matches.findings.iter().zip(&report.rating.severities);
-    let visible = rated.filter_map(|(finding, rank)| Some((finding, (*rank)?)));
-    let mut items: Vec<_> =
-        visible.map(|(finding, rank)| (rank, finding_item(finding, rank))).collect();
-    // Report the policy's other reasons to stop the image, or Harbor would allow it.
-    for Stop { gate, trigger, message } in &report.rating.stops {
-        let item = notice(&format!("POLICY-{trigger}"), gate, message);
-        let severity = SeverityRank::Critical.title().to_owned();
-        items.push((SeverityRank::Critical, VulnerabilityItem { severity, ..item }));
+    let findings = &report.matches.findings;
+    let mut items = Vec::new();
+    for (finding, rank) in findings.iter().zip(&report.rating.severities) {
+        let Some(rank) = *rank else { continue };
+        items.extend(ids(finding).iter().map(|id| (rank, finding_item(finding, id, rank))));
     }
+
+    let critical = SeverityRank::Critical;
+    for finding in report.rating.stopped.iter().map(|index| &findings[*index]) {
+        for id in ids(finding) {
+            let mut item = finding_item(finding, &format!("{POLICY_PREFIX}{id}"), critical);
+            item.description = format!("The kedge policy stops this image because of {id}.");
+            items.push((critical, item));
+        }
+    }
+    for Stop { gate, trigger, message } in &report.rating.stops {
+        let item = notice(&format!("{POLICY_PREFIX}{trigger}"), gate, message);
+        items.push((critical, VulnerabilityItem { severity: critical.title().to_owned(), ..item }));
+    }
+
     if !report.not_checked.is_empty() {
         let lines: Vec<String> = report.not_checked.iter().map(NotChecked::to_string).collect();
         let package = report.not_checked[0].code.as_str();
@@ -95,6 +109,7 @@ fn notice(id: &str, package: &str, description: &str) -> VulnerabilityItem {
     VulnerabilityItem {
         id: sanitize(id, HARBOR_WORD_CHARS_MAX),
         package: sanitize(package, HARBOR_WORD_CHARS_MAX),
+        version: message_id(description),
         severity: SeverityRank::Unknown.title().to_owned(),
         status: "affected".to_owned(),
         description: sanitize(description, HARBOR_TEXT_CHARS_MAX),
@@ -102,7 +117,16 @@ fn notice(id: &str, package: &str, description: &str) -> VulnerabilityItem {
     }
 }
 
-fn finding_item(finding: &Finding, rank: SeverityRank) -> VulnerabilityItem {
+/// Returns the IDs under which a finding is listed. Harbor's allowlist holds CVE IDs.
+fn ids(finding: &Finding) -> &[String] {
+    if finding.cves.is_empty() {
+        std::slice::from_ref(&finding.vulnerability)
+    } else {
+        &finding.cves
+    }
+}
+
+fn finding_item(finding: &Finding, id: &str, rank: SeverityRank) -> VulnerabilityItem {
     let description = if finding.details.is_empty() { &finding.summary } else { &finding.details };
     let field = |value: &str| sanitize(value, HARBOR_WORD_CHARS_MAX);
     let mut attributes = BTreeMap::new();
@@ -115,13 +139,16 @@ fn finding_item(finding: &Finding, rank: SeverityRank) -> VulnerabilityItem {
     if rank != finding.severity {
         attributes.insert("advisory_severity".to_owned(), finding.severity.title().into());
     }
-    if finding.other_display_id().is_some() {
+    if let Some(scores) = scores_by_source(finding) {
+        attributes.insert("CVSS".to_owned(), scores);
+    }
+    if id != finding.vulnerability {
         attributes.insert("advisory".to_owned(), field(&finding.vulnerability).into());
     }
     attributes.insert("path".to_owned(), field(&finding.path).into());
     attributes.insert("purl".to_owned(), field(&finding.purl).into());
     VulnerabilityItem {
-        id: field(finding.display_id()),
+        id: field(id),
         package: field(&finding.package_name),
         version: field(&finding.package_version),
         fix_version: field(&finding.fix.versions.join(", ")),
@@ -160,6 +187,26 @@ fn cvss(finding: &Finding) -> ScannerCvss {
         vector_v3: vector(v3.map(|(_, value)| value)),
         vector_v2: vector(v2.map(|(_, value)| value)),
     }
+}
+
+/// Returns the scores in the form that Harbor's CVSS column reads: `{"nvd": {"V3Score": 9.8}}`.
+fn scores_by_source(finding: &Finding) -> Option<Value> {
+    let mut sources = Map::new();
+    for severity in &finding.severities {
+        let v3 = cvss3_scores(severity).map(|scores| ("V3", scores));
+        let Some((version, scores)) = v3.or_else(|| Some(("V2", cvss2_scores(severity)?))) else {
+            continue;
+        };
+
+        let source = sources.entry(&severity.source).or_insert_with(|| Map::new().into());
+        let score_key = format!("{version}Score");
+        if source.get(&score_key).is_none() {
+            source[score_key] = scores.base.into();
+            source[format!("{version}Vector")] =
+                sanitize(&severity.value, HARBOR_WORD_CHARS_MAX).into();
+        }
+    }
+    (!sources.is_empty()).then(|| sources.into())
 }
 
 pub(super) fn sbom_report(

@@ -1,5 +1,6 @@
 //! The Anchore API's inventory operations for Kubernetes and ECS.
 
+use super::store_part;
 use crate::Context;
 use crate::error::AppError;
 use crate::handler::{Handlers, Request, Serialized, check_length, large, parse_json};
@@ -27,9 +28,11 @@ use kedge_api::anchore::inventory::{
     KubernetesNamespace, KubernetesNamespaces, KubernetesNode, KubernetesNodes, KubernetesPod,
     KubernetesPods, Operations, PostEcsInventory, PostKubernetesInventory,
 };
+use kedge_model::inventory::AMEND_LEVEL;
 use kedge_model::inventory::{Change, Inventory, Runtime};
 use kedge_model::permission::Permission;
 use kedge_state::inventory as state;
+use kedge_state::version;
 use serde::de::DeserializeOwned;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -114,7 +117,8 @@ async fn post_kubernetes_inventory(
     if let Some(shared) = parts.get_mut("") {
         let key = (Runtime::Kubernetes, cluster_name.as_str(), "");
         let previous = match cx.handle().read(|view| state::get(view, &caller.account, key))? {
-            Some(inventory) => Some(load_document(cx, inventory.document).await?),
+            // Rejecting the report would keep a lost document forever.
+            Some(inventory) => super::load_unless_lost(cx, inventory.document).await?,
             None => None,
         };
         shared.merge_nodes(previous.as_deref(), hour, INVENTORY_NODE_RETENTION_H);
@@ -225,7 +229,14 @@ async fn delete_inventory(
     let mut document = (*load_document(cx, document).await?).clone();
     document.containers.retain(|container| container.image_digest != image);
     document.ended.retain(|ended| ended.image_digest != image);
-    store_report(cx, caller, runtime, &cluster, BTreeMap::from([(namespace, document)])).await
+
+    let part = store_part(cx, namespace, document).await?;
+    let change = if cx.handle().read(version::level)? < AMEND_LEVEL {
+        Change::Report { account, runtime, cluster, parts: vec![part] }
+    } else {
+        Change::Amend { account, runtime, cluster, part }
+    };
+    cx.propose(caller.caller(), change.into()).await.map(drop)
 }
 
 async fn delete_kubernetes_namespaces(

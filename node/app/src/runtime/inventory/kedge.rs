@@ -56,14 +56,18 @@ async fn list_running_images(
         history: history.unwrap_or_default(),
     };
     teams::check_filter(cx, caller, &team).await?;
-    let mut usages = list_running(cx, &caller.account, &filter).await?;
+    let (mut usages, warning) = list_running(cx, &caller.account, &filter).await?;
     if let Some(own) = cx.team_digests(&caller.account, None, &team).await? {
         // Team rules apply only to images that have been added to the account.
         let has_none = team.iter().any(|name| name.eq_ignore_ascii_case(NO_TEAM));
         usages.retain(|it| it.image.as_ref().map_or(has_none, |image| own.contains(&image.digest)));
     }
-    large(move || Ok(RunningImageList { images: usages.into_iter().map(to_api_image).collect() }))
-        .await
+
+    let images = usages.into_iter().map(to_api_image);
+    large(move || {
+        Ok(RunningImageList { images: images.collect(), warnings: warning.into_iter().collect() })
+    })
+    .await
 }
 
 async fn get_running_analysis(

@@ -3,10 +3,9 @@
 
 use super::document::{Container, Document, Pod, Task};
 use super::running::{ContainerCounts, load_node_platforms};
-use super::{ContextReport, list_inventories, load_contexts};
+use super::{ContextReport, list_inventories, load_current_contexts};
 use crate::Context;
 use crate::error::AppError;
-use crate::limits::INVENTORY_CURRENT_MS;
 use kedge_actors::watches::Machines;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::image::Platform;
@@ -68,8 +67,7 @@ pub(crate) async fn fleet(
         let (_, last_seen) = clusters.entry(it.cluster).or_insert((it.runtime, it.last_seen));
         *last_seen = it.last_seen.max(*last_seen);
     }
-    let since = cx.now().plus_ms(-INVENTORY_CURRENT_MS);
-    let contexts = load_contexts(cx, account, |it| it.last_seen >= since).await?;
+    let contexts = load_current_contexts(cx, account).await?.reports;
     let machines = load_node_platforms(cx, account, &contexts).await?;
     let (account, running) = (account.clone(), Arc::clone(counts));
     let read = move |handle: &Handle| {

@@ -63,21 +63,35 @@ pub(super) struct RunningFilter {
     pub history: bool,
 }
 
-/// Returns the matching images, in descending order of container count.
+const LOST_REPORT: &str = "Some running images may be missing or not marked as running: an \
+                           inventory report is lost. The agent's next report replaces it.";
+
+/// Returns the matching images, in descending order of container count, and a warning if some may
+/// be missing.
 pub(super) async fn list_running(
     cx: &Context,
     account: &AccountName,
     filter: &RunningFilter,
-) -> Result<Vec<ImageUsage>, AppError> {
+) -> Result<(Vec<ImageUsage>, Option<String>), AppError> {
     let since = cx.now().plus_ms(-INVENTORY_CURRENT_MS);
     let is_match = |it: &Inventory| {
         (filter.history || it.last_seen >= since)
             && filter.cluster.as_ref().is_none_or(|cluster| it.cluster == *cluster)
             && filter.namespace.as_ref().is_none_or(|name| it.namespace == *name)
     };
-    let contexts = inventory::load_contexts(cx, account, is_match).await?;
-    let machines = load_node_platforms(cx, account, &contexts).await?;
-    let mut found = group_by_image(&contexts, &machines, filter.history, cx.now());
+    let contexts = inventory::load_readable_contexts(cx, account, is_match).await?;
+    let warning = (contexts.lost_count > 0).then(|| LOST_REPORT.to_owned());
+    Ok((usages(cx, account, &contexts.reports, filter).await?, warning))
+}
+
+async fn usages(
+    cx: &Context,
+    account: &AccountName,
+    contexts: &[ContextReport],
+    filter: &RunningFilter,
+) -> Result<Vec<ImageUsage>, AppError> {
+    let machines = load_node_platforms(cx, account, contexts).await?;
+    let mut found = group_by_image(contexts, &machines, filter.history, cx.now());
     if let Some(digest) = filter.digest {
         let image = cx.handle().read(|view| image::brief(view, account, &digest))?;
         let (digest_text, names) = (digest.to_string(), aliases(image.as_ref()));
@@ -116,7 +130,9 @@ pub(super) async fn load_node_platforms(
         let key = (Runtime::Kubernetes, inventory.cluster.as_str(), "");
         let stored = cx.handle().read(|view| state::get(view, account, key))?;
         let document = match stored {
-            Some(stored) => inventory::load_document(cx, stored.document).await?,
+            Some(stored) => {
+                inventory::load_unless_lost(cx, stored.document).await?.unwrap_or_default()
+            }
             None => Arc::default(),
         };
         let nodes = document.nodes.iter().map(|it| (it.uid.as_str(), &it.labels));
@@ -150,6 +166,7 @@ pub(super) struct CachedPlacement {
     /// The last log entry that was applied before the computation.
     log_index: Option<u64>,
     container_count: usize,
+    lost_report_count: usize,
 }
 
 impl CachedPlacement {
@@ -162,28 +179,53 @@ impl CachedPlacement {
 
 /// Returns the cached placement of the account's images. Does not check permissions.
 pub(crate) async fn placement(cx: &Context, account: &AccountName) -> Result<Placement, AppError> {
+    Ok(cached_placement(cx, account).await?.placement)
+}
+
+/// Returns a warning if the placement lacks some containers.
+pub(crate) async fn placement_warning(
+    cx: &Context,
+    account: &AccountName,
+) -> Result<Option<String>, AppError> {
+    let lost_count = cached_placement(cx, account).await?.lost_report_count;
+    Ok((lost_count > 0).then(|| LOST_REPORT.to_owned()))
+}
+
+/// Fails if the placement lacks some containers. For results that select by it and have no warnings.
+pub(crate) async fn require_placement(cx: &Context, account: &AccountName) -> Result<(), AppError> {
+    let refuse = |warning| Err(AppError::refused(500, "document_unreadable", warning));
+    placement_warning(cx, account).await?.map_or(Ok(()), refuse)
+}
+
+async fn cached_placement(
+    cx: &Context,
+    account: &AccountName,
+) -> Result<CachedPlacement, AppError> {
     let cache = &cx.runtime.inventories.counts;
     let key = cx.account_key(account)?;
     let log_index = cx.handle().state_digest().map(|(index, _)| index);
     if let Some(cached) = cache.get(&key).filter(|cached| cached.is_usable_at(log_index)) {
-        return Ok(cached.placement);
+        return Ok(cached);
     }
 
-    cx.system().watches().running_references(account).await?;
+    let current = inventory::load_current_contexts(cx, account).await?;
+    match cx.system().watches().running_references(account).await {
+        Err(fault) if !fault.is_lost_document() => return Err(fault.into()),
+        Ok(_) | Err(_) => {}
+    }
 
     let mut container_count = 0;
-    let since = cx.now().plus_ms(-INVENTORY_CURRENT_MS);
     let mut known: HashMap<(Runtime, String, String), Arc<Namespace>> = HashMap::new();
-    for report in inventory::load_contexts(cx, account, |it| it.last_seen >= since).await? {
+    for report in &current.reports {
         container_count += report.document.containers.len();
-        let Inventory { runtime, cluster, namespace: name, .. } = report.inventory;
+        let Inventory { runtime, cluster, namespace: name, .. } = report.inventory.clone();
         let labels =
             report.document.namespace.as_ref().map(|it| it.labels.clone()).unwrap_or_default();
         let key = (runtime, cluster.clone(), name.clone());
         known.insert(key, Arc::new(Namespace { cluster, name, labels }));
     }
     let (mut counts, mut namespaces) = (ContainerCounts::new(), Namespaces::new());
-    for usage in list_running(cx, account, &RunningFilter::default()).await? {
+    for usage in usages(cx, account, &current.reports, &RunningFilter::default()).await? {
         let Some(image) = usage.image else { continue };
         *counts.entry(image.digest).or_default() += usage.container_count;
         let keys = usage.locations.into_iter().map(|it| (it.runtime, it.cluster, it.namespace));
@@ -192,10 +234,15 @@ pub(crate) async fn placement(cx: &Context, account: &AccountName) -> Result<Pla
         own.sort_by(|a, b| (&a.cluster, &a.name).cmp(&(&b.cluster, &b.name)));
     }
     let placement = (Arc::new(counts), Arc::new(namespaces));
-    let cached =
-        CachedPlacement { placement, computed_at: Instant::now(), log_index, container_count };
+    let cached = CachedPlacement {
+        placement,
+        computed_at: Instant::now(),
+        log_index,
+        container_count,
+        lost_report_count: current.lost_count,
+    };
     cache.insert(key, cached.clone());
-    Ok(cached.placement)
+    Ok(cached)
 }
 
 /// Returns the account's images that run in a cluster or namespace. Does not check permissions.
@@ -206,7 +253,7 @@ pub(crate) async fn images_running_in(
     namespace: Option<String>,
 ) -> Result<HashSet<Digest>, AppError> {
     let filter = RunningFilter { cluster, namespace, ..RunningFilter::default() };
-    let usages = list_running(cx, account, &filter).await?;
+    let (usages, _) = list_running(cx, account, &filter).await?;
     Ok(usages.into_iter().filter_map(|usage| Some(usage.image?.digest)).collect())
 }
 
@@ -216,7 +263,7 @@ pub(crate) async fn count_running_containers(
     cx: &Context,
     account: &AccountName,
 ) -> Result<(ContainerCounts, Vec<NotAdded>), AppError> {
-    let usages = list_running(cx, account, &RunningFilter::default()).await?;
+    let (usages, _) = list_running(cx, account, &RunningFilter::default()).await?;
     let (mut counts, mut not_added) = (ContainerCounts::new(), Vec::new());
     for ImageUsage { image, container_count, tag, digest, .. } in usages {
         match image {

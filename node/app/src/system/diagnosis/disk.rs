@@ -11,7 +11,7 @@ const MORE_SPACE: &str =
 
 pub(super) fn check(facts: &Facts, report: Report<'_>) {
     if facts.is_disk_low {
-        let advice = "free space on the data directory's disk; deleting images still works";
+        let advice = "free space on the data directory's disk; signing in, revoking access and deleting still work";
         report(Level::Fail, "the disk is nearly full and writes are rejected".to_owned(), advice);
     }
     for NodeResponse { name, result, .. } in &facts.disks {

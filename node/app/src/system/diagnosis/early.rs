@@ -10,7 +10,7 @@ use kedge_artifact::time::Timestamp;
 const LISTED_NAMES_MAX: usize = 5;
 
 /// Joins the first names and counts the rest.
-fn join_names(names: impl ExactSizeIterator<Item = String>) -> String {
+pub(super) fn join_names(names: impl ExactSizeIterator<Item = String>) -> String {
     let more = names.len().saturating_sub(LISTED_NAMES_MAX);
     let first = names.take(LISTED_NAMES_MAX).collect::<Vec<_>>().join(", ");
     if more > 0 { format!("{first} and {more} more") } else { first }
@@ -75,6 +75,13 @@ fn certificate(certificate: &Certificate, now: Timestamp, report: Report<'_>) {
 }
 
 pub(super) fn keys(facts: &Facts, report: Report<'_>) {
+    let expired = &facts.warnings.expired_keys;
+    if !expired.is_empty() {
+        let names = join_names(expired.iter().rev().map(|(at, name)| format!("{name} ({at})")));
+        let advice = "replace the keys that are still needed, then delete the expired ones";
+        report(Level::Warn, format!("these API keys have expired: {names}"), advice);
+    }
+
     let keys = &facts.warnings.expiring_keys;
     if !keys.is_empty() {
         let names = join_names(keys.iter().map(|(at, name)| format!("{name} ({at})")));

@@ -29,7 +29,7 @@ const WORDS: [(&str, &str); 12] = [
 pub(super) const DECISION: &str = "/kedge/v1/decisions/{id}";
 pub(super) const WAIVER: &str = "/kedge/v1/waivers/{waiver}";
 
-/// A feed segment belongs to no account.
+/// A feed segment or a lost document, which belongs to no account.
 const SEGMENT: &str = "sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef";
 
 /// A valid body for every route that takes an upload for an image.
@@ -48,6 +48,7 @@ pub(super) fn path(route: &Route, account: &str, objects: &Objects) -> Result<St
             None => part,
             Some("account_name") => account,
             Some("digest") if stem.starts_with("/kedge/v1/feeds/") => SEGMENT,
+            Some("digest") if stem.starts_with("/kedge/v1/system/") => SEGMENT,
             Some(name) => objects
                 .get(stem.as_str())
                 .map(String::as_str)

@@ -1,0 +1,56 @@
+//! Images that are partly or entirely unknown.
+
+use super::{answer, harmless, pod, strict, webhook};
+use kedge_testkit::image::{ImageBuilder, debian, debian_layers};
+use serde_json::json;
+
+#[tokio::test]
+async fn the_stricter_response_applies_to_an_image_that_failed_and_was_not_checked() {
+    let (node, registry) = strict().await;
+    let rule = json!({"name": "all", "policy_id": "strict", "failed": "warn", "unknown": "block"});
+    let path = webhook(&node, json!([rule]), "block").await;
+
+    let unreadable = ImageBuilder::new().raw_layer(b"not an archive".repeat(100)).build();
+    let with_gap = debian_layers().layer(&[("app/lib.jar", b"PK\x03\x04 truncated")]).build();
+    for (tag, image, is_allowed) in [
+        ("vulnerable", debian(), true),
+        ("unreadable", unreadable, false),
+        ("gap", with_gap, false),
+    ] {
+        let response = answer(&node, &path, &pod(&registry.push("shop/web", tag, &image))).await;
+        assert_eq!(response["allowed"], is_allowed, "{tag}: {response}");
+    }
+}
+
+#[tokio::test]
+async fn a_windows_pod_does_not_pass_on_the_verdict_for_linux() {
+    let (node, registry) = strict().await;
+    let path = webhook(&node, json!([{"name": "all", "policy_id": "strict"}]), "block").await;
+    let linux = harmless();
+    let windows = debian_layers().os("windows").build();
+    registry.push("shop/web", "linux", &linux);
+    registry.push("shop/web", "windows", &windows);
+    let platform = |os: &str| json!({"platform": {"os": os, "architecture": "amd64"}});
+    let children = [(&linux, platform("linux")), (&windows, platform("windows"))];
+    let (image, _) = registry.push_children("shop/web", "1", &children);
+
+    let mut object = pod(&image);
+    assert_eq!(answer(&node, &path, &object).await["allowed"], true);
+
+    object["spec"]["nodeSelector"] = json!({"kubernetes.io/os": "windows"});
+    let response = answer(&node, &path, &object).await;
+    assert_eq!(response["allowed"], false);
+    assert!(response["status"]["message"].as_str().unwrap().contains("runs on Windows"));
+}
+
+#[tokio::test]
+async fn a_windows_image_does_not_reuse_the_analysis_of_the_same_layers_for_linux() {
+    let (node, registry) = strict().await;
+
+    for (os, has_gap) in [("linux", false), ("windows", true)] {
+        let image =
+            node.analyze(&registry.push("shop/web", os, &debian_layers().os(os).build())).await;
+        let path = format!("/v2/images/{}/vuln/all", image["image_digest"].as_str().unwrap());
+        assert_eq!(node.admin.get(&path).await.text.contains("os_not_supported"), has_gap, "{os}");
+    }
+}
