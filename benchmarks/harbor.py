@@ -6,7 +6,7 @@ usage: harbor.py KEDGE KEDGECTL HARBOR [PART…]
        HARBOR   a folder with Harbor's programs `core` and `jobservice`, and its folder `migrations`. Harbor's
                 job service has no setting for its address: unless it was built otherwise, it listens on all.
                 A file `about.md` there, on how they were built, goes into the result
-       PART     cycle, index, new, crowd, known, kill, policy; all when none is named
+       PART     cycle, index, new, crowd, known, kill, policy, shared; all when none is named
 env:   PORT=22000                    first of 30 ports on loopback
        NEW=62 CROWD=100 KNOWN=1000   artifacts of these parts
        KEEP                          a new folder for data and logs, which stays
@@ -19,6 +19,7 @@ import concurrent.futures
 import contextlib
 import dataclasses
 import datetime
+import functools
 import json
 import os
 import pathlib
@@ -337,8 +338,51 @@ def measure_policy(run: Run) -> None:
     node.kill()
 
 
+def measure_shared(run: Run) -> None:
+    """Two images have the same packages, and the policy stops only the one in the repository `prod`."""
+    node = run.new_node('[app.harbor]\nseverities = "policy"\n')
+    run.project("shared", node, node.port, prevent_vul="true", severity="critical")
+    repositories = {name: Repository(f"shared/{name}") for name in ("dev", "prod")}
+
+    def mapping(name: str, repository: str) -> dict[str, Any]:
+        selector = {"registry": "*", "repository": repository, "image": {"type": "tag", "value": "*"}}
+        return selector | {"id": name, "name": name, "rule_set_ids": [name], "allowlist_ids": []}
+
+    def rule_set(name: str, action: str) -> dict[str, Any]:
+        params = [{"name": "package_type", "value": "all"}]
+        rule = {"id": name, "gate": "vulnerabilities", "trigger": "package", "action": action, "params": params}
+        return {"id": name, "name": name, "version": "2", "artifact_type": "image", "rules": [rule]}
+
+    policy: dict[str, Any] = {"id": "two", "name": "two", "version": "2", "allowlists": []}
+    policy["mappings"] = [mapping("strict", "shared/prod"), mapping("lenient", "*")]
+    policy["rule_sets"] = [rule_set("strict", "STOP"), rule_set("lenient", "WARN")]
+    login = ADMIN | {"x-anchore-account": "shared"}
+    call(node.port, "POST", "/v2/policies", policy, login)
+    call(node.port, "PUT", "/v2/policies/two?active=true", {"policy_id": "two", "active": True}, login)
+
+    run.section("Two images with the same packages and different verdicts")
+    for number, order in zip(run.numbers(2), (("dev", "prod"), ("prod", "dev"))):
+        manifest, _, blobs = estate_images.image(number)
+        for name in order:
+            variant = json.loads(manifest) | {"annotations": {"stage": name}}
+            repositories[name].push(str(number), json.dumps(variant).encode(), blobs)
+            run.scans(1, functools.partial(run.scan, repositories[name], number))
+
+        dev, prod = (repository.pull(number).status for repository in repositories.values())
+        seen = f"a pull returns {prod} for the stopped image and {dev} for the other"
+        run.row(f"Scanned in the order {', '.join(order)}", seen, (dev, prod) == (200, 412))
+
+    critical = {it["id"] for it in run.findings(repositories["prod"], number) if it["severity"] == "Critical"}
+    items = [{"cve_id": name} for name in critical]
+    project = {"metadata": {"reuse_sys_cve_allowlist": "false"}, "cve_allowlist": {"items": items}}
+    run.harbor.api("PUT", "/projects/shared", project)
+    status = repositories["prod"].pull(number).status
+    run.row("Its `POLICY-` items are in the project's allowlist", f"a pull returns {status}", status == 200)
+    node.kill()
+
+
 PARTS = {"cycle": measure_cycle, "index": measure_index, "new": measure_new, "crowd": measure_crowd}
-PARTS |= {"known": measure_known, "kill": measure_kill, "policy": measure_policy}
+PARTS |= {"known": measure_known, "kill": measure_kill, "policy": measure_policy, "shared": measure_shared}
 
 
 def head(run: Run) -> str:

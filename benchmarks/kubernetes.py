@@ -3,8 +3,8 @@
 soon the inventory follows, what many pods cost, and what Anchore's own programs do. No kubelet runs: pods
 run because their status says so.
 
-usage: kubernetes.py KEDGE KEDGECTL KUBE_APISERVER [guide] [admission] [inventory] [anchore] [signatures] [large]
-       default: all
+usage: kubernetes.py KEDGE KEDGECTL KUBE_APISERVER [guide] [changes] [admission] [inventory] [anchore] [signatures]
+       [large]; default: all
 env:   PODS=100000                 running pods of the part large; the API server needs 4 GiB for these
        KUBECTL=kubectl
        K8S_INVENTORY, ADMISSION_CONTROLLER, ECS_INVENTORY   Anchore's programs; each is left out when not given
@@ -32,6 +32,7 @@ import urllib.parse
 
 import kubernetes_admission
 import kubernetes_anchore
+import kubernetes_changes
 import kubernetes_guide
 import kubernetes_signatures
 from admission import memory, until
@@ -216,6 +217,7 @@ def large(rig: Rig) -> None:
 
 
 PARTS = {
+    "changes": kubernetes_changes.measure,
     "admission": kubernetes_admission.measure,
     "inventory": inventory,
     "anchore": kubernetes_anchore.measure,

@@ -14,7 +14,7 @@ from contextlib import suppress
 
 from admission import until
 from kubernetes_admission import await_denial, run, unregister
-from kubernetes_rig import AGENT, GOOD, HOST, KUBECTL, NODE, STOPPED, URL, Rig
+from kubernetes_rig import AGENT, GOOD, HOST, KUBECTL, NODE, STOPPED, URL, Rig, policy
 
 GUIDE = pathlib.Path(__file__).parent.parent / "docs/guides/kubernetes.md"
 CONFIGURATION = "/apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations/kedge-prod"
@@ -58,6 +58,7 @@ def follow_guide(rig: Rig) -> subprocess.Popen[bytes]:
     (programs / "kubectl").symlink_to(shutil.which(KUBECTL) or KUBECTL)
     settings = rig.login() | {"KUBECONFIG": str(rig.folder / "kubeconfig")}
     settings["PATH"] = f"{programs}:{rig.environment['PATH']}"
+    rig.node_json("POST", "/v2/policies", policy() | {"id": "strict", "name": "Strict"})
     agent = None
     for command in commands():
         if command.startswith("kubectl rollout status"):
