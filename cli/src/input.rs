@@ -18,12 +18,21 @@ pub(crate) fn document(path: &Path) -> Result<Vec<u8>, Failure> {
     limited(file, &path.display().to_string())
 }
 
+/// Like [`document`], for text in any encoding. Returns UTF-8.
+pub(crate) fn text(path: &Path) -> Result<Vec<u8>, Failure> {
+    let bytes = document(path)?;
+    let text = kedge_artifact::encoding::to_utf8(&bytes);
+    text.map(Into::into).map_err(|error| {
+        Failure::error(format!("{}: {error}", path.display())).hint("save the file as UTF-8")
+    })
+}
+
 /// Reads the JSON document of `--input`, if the flag is set.
 pub(crate) fn optional_json<T: serde::de::DeserializeOwned>(
     path: Option<&Path>,
 ) -> Result<Option<T>, Failure> {
     let Some(path) = path else { return Ok(None) };
-    let parsed = serde_json::from_slice(&document(path)?);
+    let parsed = serde_json::from_slice(&text(path)?);
     parsed.map(Some).map_err(|error| Failure::error(format!("{}: {error}", path.display())))
 }
 

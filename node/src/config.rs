@@ -235,8 +235,12 @@ fn read_file(path: &Path) -> Result<Config, ConfigError> {
         let what = format!("file is too large: {size} bytes (limit: {CONFIG_BYTES_MAX})");
         return Err(error(place, what, ""));
     }
-    let text = std::fs::read_to_string(path).map_err(unreadable)?;
-    parse(&place, &text)
+    let bytes = std::fs::read(path).map_err(unreadable)?;
+    let text = kedge_artifact::encoding::to_utf8(&bytes);
+    let Ok(text) = std::str::from_utf8(text.as_deref().unwrap_or(&bytes)) else {
+        return Err(error(place, "is not valid UTF-8 or UTF-16".to_owned(), ""));
+    };
+    parse(&place, text)
 }
 
 fn parse(place: &str, text: &str) -> Result<Config, ConfigError> {

@@ -17,7 +17,7 @@ pub(crate) const CATALOGER: Cataloger = Cataloger {
     name: "bitnami",
     about: "Bitnami components: opt/bitnami/.bitnami_components.json, .spdx-*.spdx",
     reads: Reads::Installed,
-    version: 1,
+    version: 2,
     endings: &[".bitnami_components.json", ".spdx"],
     wants,
     catalog,
@@ -73,6 +73,9 @@ fn components(bytes: &[u8], problems: &mut FileProblems, found: &mut CatalogResu
         Ok(rows) => rows,
         Err(error) => return problems.degraded("bitnami_components_malformed", error.to_string()),
     };
+    if rows.len() > PACKAGES_MAX {
+        problems.degraded("bitnami_packages_cut", "file has more than 10000 components");
+    }
     for (name, row) in rows.into_iter().take(PACKAGES_MAX) {
         let (arch, distro) = (row.arch.unwrap_or_default(), row.distro.unwrap_or_default());
         match package(&name, &row.version, &arch, &distro) {

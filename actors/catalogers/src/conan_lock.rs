@@ -1,14 +1,14 @@
 //! Locked or pinned Conan packages from `conan.lock` and `conanfile.txt`.
 //!
 //! Formats: docs.conan.io ("Lockfiles"; "conanfile.txt"). Conan 1 locks a graph (`graph_lock`), and
-//! Conan 2 locks lists. Version ranges in `conanfile.txt` are skipped.
+//! Conan 2 locks lists. Version ranges in `conanfile.txt` count as unversioned.
 
 use super::conan::{Reference, section};
 use super::listing::{Listing, malformed};
 use super::places::is_named;
 use super::{CatalogResult, Cataloger, CatalogerInput, Reads, Want};
 use crate::limits::MANIFEST_BYTES_MAX;
-use kedge_artifact::package::Package;
+use kedge_artifact::package::{Package, PackageKind};
 use serde::Deserialize;
 use std::collections::{BTreeMap, HashMap};
 
@@ -16,7 +16,7 @@ pub(crate) const CATALOGER: Cataloger = Cataloger {
     name: "conan-lock",
     about: "locked Conan packages: conan.lock, conanfile.txt",
     reads: Reads::Declared,
-    version: 2,
+    version: 3,
     endings: &["conan.lock", "conanfile.txt"],
     wants,
     catalog,
@@ -98,7 +98,10 @@ fn required(line: &str, development: bool, list: &mut Listing) {
     let bare = line.split(" #").next().unwrap_or(line);
     match bare.contains('[') {
         // `name/[>=1.0 <2]`
-        true => {}
+        true => {
+            let name = bare.split('/').next().unwrap_or(bare);
+            list.without_version_of(PackageKind::Conan, name, development);
+        }
         false => {
             let reference = Reference::parse(bare).filter(Reference::is_exact);
             let package = reference.and_then(|reference| reference.package());
@@ -178,7 +181,7 @@ mod tests {
                     cmake/3.22.6 # newest\n[generators]\nCMakeDeps\n";
         let found = read("conanfile.txt", text);
         assert_eq!(purls(&found), ["pkg:conan/poco@1.9.4", "pkg:conan/cmake@3.22.6"]);
-        assert_eq!(found.problems, []);
+        assert_eq!(found.unversioned[0].name, "zlib");
         assert_eq!(read("conanfile.txt", ""), CatalogResult::default());
     }
 

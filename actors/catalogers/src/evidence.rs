@@ -311,39 +311,56 @@ pub fn is_in_installed_package(path: &str) -> bool {
         || has("/deps/") && matches!(file_name(path), "mix.exs" | "rebar.config" | "package.json")
 }
 
+/// Directories with tests and their inputs.
+const TEST_DIRECTORIES: [&str; 12] = [
+    "__fixtures__",
+    "__tests__",
+    "e2e",
+    "fixture",
+    "fixtures",
+    "fuzz",
+    "test",
+    "test-data",
+    "test-fixtures",
+    "test_data",
+    "testdata",
+    "tests",
+];
+
+/// Directories with examples, templates and documentation, which others may build or deploy.
+const EXAMPLE_DIRECTORIES: [&str; 7] =
+    ["doc", "docs", "example", "examples", "playground", "samples", "templates"];
+
 /// Returns true if the file is test data, an example, a template or documentation, and so not part of the product.
 #[must_use]
 pub fn is_for_development(path: &str) -> bool {
-    const NAMES: [&str; 19] = [
-        "__fixtures__",
-        "__tests__",
-        "doc",
-        "docs",
-        "e2e",
-        "example",
-        "examples",
-        "fixture",
-        "fixtures",
-        "fuzz",
-        "playground",
-        "samples",
-        "templates",
-        "test",
-        "test-data",
-        "test-fixtures",
-        "test_data",
-        "testdata",
-        "tests",
-    ];
+    development_directory(path).is_some()
+}
+
+/// Returns the outermost directory whose name makes [`is_for_development`] true.
+#[must_use]
+pub fn development_directory(path: &str) -> Option<&str> {
     // In a monorepo, `apps/docs` is a deployed application.
-    let path = ["apps/docs/", "apps/playground/"]
-        .iter()
-        .find_map(|it| path.split_once(it))
-        .map_or(path, |it| it.1);
-    directories(path).any(|directory| {
-        directory.starts_with("template-")
-            || NAMES.iter().any(|it| directory.eq_ignore_ascii_case(it))
-    })
+    let applications = ["apps/docs/", "apps/playground/"];
+    let start = applications.iter().find_map(|it| Some(path.find(it)? + it.len())).unwrap_or(0);
+
+    let found = outermost(&path[start..], |name| {
+        let is_in = |names: &[&str]| names.iter().any(|it| name.eq_ignore_ascii_case(it));
+        name.starts_with("template-") || is_in(&TEST_DIRECTORIES) || is_in(&EXAMPLE_DIRECTORIES)
+    });
+    found.map(|directory| &path[..start + directory.len()])
+}
+
+/// Returns the outermost directory of tests that contains the file.
+#[must_use]
+pub fn test_directory(path: &str) -> Option<&str> {
+    outermost(path, |name| TEST_DIRECTORIES.iter().any(|it| name.eq_ignore_ascii_case(it)))
+}
+
+/// Returns the path of the first directory with a wanted name.
+fn outermost(path: &str, is_wanted: impl Fn(&str) -> bool) -> Option<&str> {
+    let mut ancestors = path.match_indices('/').map(|(end, _)| &path[..end]);
+    ancestors.find(|directory| is_wanted(file_name(directory)))
 }
 
 fn directories(path: &str) -> impl Iterator<Item = &str> {

@@ -140,6 +140,8 @@ pub struct CatalogResult {
     pub purpose: Option<Box<Purpose>>,
 }
 
+pub use python::handwritten::REQUIREMENTS_INCOMPLETE;
+
 /// Problem code for a file that lists packages without a version.
 pub const VERSION_NOT_EXACT: &str = "version_not_exact";
 
@@ -316,6 +318,18 @@ pub struct Cataloger {
     pub catalog: fn(file: CatalogerInput<'_>) -> CatalogResult,
 }
 
+impl Cataloger {
+    /// Catalogs a file. Users save declarations themselves, so these may have any text encoding.
+    #[must_use]
+    pub fn read(&self, path: &str, bytes: &[u8]) -> CatalogResult {
+        let text = match self.reads {
+            Reads::Declared => kedge_artifact::encoding::to_utf8(bytes).ok(),
+            Reads::Installed | Reads::OnRequest => None,
+        };
+        (self.catalog)(CatalogerInput { path, bytes: text.as_deref().unwrap_or(bytes) })
+    }
+}
+
 /// All file catalogers. A file goes to the first cataloger that accepts it. Executables that no
 /// cataloger accepts go to [`binary`].
 pub const CATALOGERS: &[Cataloger] = &[
@@ -448,4 +462,4 @@ pub fn version() -> String {
 }
 
 /// Incremented when a change to layer reading or to the squash changes the output.
-pub const FACTS_VERSION: u32 = 9;
+pub const FACTS_VERSION: u32 = 10;

@@ -18,10 +18,7 @@ pub(crate) fn normalized<'a>(scope: &Scope, name: &'a str) -> Cow<'a, str> {
     match ecosystem.as_str() {
         "pypi" if !is_pep503(name) => pep503(name).into(),
         "nuget" | "packagist" | "hex" | "pub" | "github actions" | "wordpress" => lower(name),
-        "swifturl" => {
-            let bare = name.trim_start_matches("https://").trim_start_matches("http://");
-            lower(bare.trim_end_matches(".git"))
-        }
+        "swifturl" => kedge_artifact::purl::repository_name(name).into(),
         _ => name.into(),
     }
 }

@@ -21,7 +21,7 @@ use kedge_artifact::image::FileKind;
 use kedge_artifact::problem::Problem;
 use kedge_catalogers::binary::{BinaryScanner, UserClassifiers};
 use kedge_catalogers::limits::PATH_BYTES_MAX;
-use kedge_catalogers::{CatalogResult, CatalogerInput, SelectedReader, Selection, Skim};
+use kedge_catalogers::{CatalogResult, SelectedReader, Selection, Skim};
 
 /// Collects the facts of one layer.
 pub struct Collector {
@@ -292,7 +292,7 @@ impl Collector {
             Sink::Skim { row, cataloger, skim } => {
                 let path = self.entries.get(row).path;
                 let (bytes, problems) = skim.finish(&format!("/{path}"));
-                let mut found = (cataloger.catalog)(CatalogerInput { path, bytes: &bytes });
+                let mut found = cataloger.read(path, &bytes);
                 found.problems.extend(problems);
                 if let Some(capture) = &mut self.capture {
                     capture.skimmed(row, (cataloger.name, cataloger.version));
@@ -313,12 +313,12 @@ impl Collector {
                     return;
                 }
                 let path = self.entries.get(row).path;
-                let found = (cataloger.catalog)(CatalogerInput { path, bytes: &bytes });
+                let found = cataloger.read(path, &bytes);
                 self.keep(row, digest, found);
             }
             Sink::Head { row, cataloger, bytes, _leave, .. } => {
                 let path = self.entries.get(row).path;
-                let found = (cataloger.catalog)(CatalogerInput { path, bytes: &bytes });
+                let found = cataloger.read(path, &bytes);
                 if let Some(capture) = &mut self.capture {
                     capture.body(row, (cataloger.name, cataloger.version), &bytes, None);
                 }

@@ -10,7 +10,7 @@ use crate::stack::Place;
 use crate::tree::Squash;
 use kedge_artifact::distro::Distro;
 use kedge_artifact::image::{FileKind, Platform};
-use kedge_artifact::package::{Package, PackageId, PackageKind};
+use kedge_artifact::package::{Package, PackageKind};
 use kedge_artifact::problem::Problem;
 use kedge_artifact::provenance::Provenance;
 use kedge_catalogers::declaration::Declaration;
@@ -19,7 +19,7 @@ use kedge_catalogers::{
     CatalogResult, DEVELOPMENT_NOT_READ, DEVELOPMENT_VERSION_NOT_EXACT, SelectedReader,
     VERSION_NOT_EXACT,
 };
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, HashSet};
 
 const DATABASE_NOT_READ: &str = "package_database_not_read";
 const OS_NOT_SUPPORTED: &str = "os_not_supported";
@@ -74,6 +74,12 @@ pub(crate) struct Leftover {
     is_gap: bool,
 }
 
+impl Leftover {
+    pub(crate) fn is_for_development(&self) -> bool {
+        self.code == DEVELOPMENT_NOT_READ
+    }
+}
+
 /// The lock files and assembly lists that cover other files of a target.
 #[derive(Default)]
 struct Cover<'i> {
@@ -96,9 +102,7 @@ impl<'a> Squash<'a> {
         let items = self.items();
         let cover = self.cover(&items, sightings, is_project);
         self.find_versions(sightings, &cover);
-        if is_project {
-            self.downgrade_test_data_gaps();
-        }
+        self.downgrade_test_data_gaps(is_project);
         let mut leftovers = self.modules_without_metadata(sightings);
         for item in &items {
             let (leftover, is_declaration_used) = outcome(item, &cover);
@@ -198,6 +202,9 @@ impl<'a> Squash<'a> {
                 {
                     let is_complete = item.is_read && !damaged.contains(&*item.path);
                     cover.locks.add_lock_file(kind, item.root(), is_complete);
+                    if let Some(found) = item.found {
+                        cover.locks.add_names(kind, item.root(), found);
+                    }
                     cover.read_locks.extend(item.is_read.then_some((kind, item.root())));
                     if item.path.ends_with("verification-metadata.xml") {
                         cover.locks.add_lock_of_tree(kind, item.root());
@@ -259,28 +266,26 @@ impl<'a> Squash<'a> {
         });
     }
 
-    /// Downgrades gaps in test data, which is often malformed or unpinned on purpose.
-    fn downgrade_test_data_gaps(&mut self) {
+    /// Downgrades gaps in test data, which is often malformed or unpinned on purpose. Outside a
+    /// project, a malformed file may describe installed software.
+    fn downgrade_test_data_gaps(&mut self, is_project: bool) {
         let problems = self.problems.iter_mut().filter(|it| it.is_gap());
         for problem in problems.filter(|it| evidence::is_for_development(&it.place)) {
             let code = match problem.code.as_str() {
                 VERSION_NOT_EXACT => DEVELOPMENT_VERSION_NOT_EXACT,
                 "include_not_read" => DEVELOPMENT_NOT_READ,
-                code if code.ends_with("_malformed") => DEVELOPMENT_NOT_READ,
+                code if is_project && code.ends_with("_malformed") => DEVELOPMENT_NOT_READ,
                 _ => continue,
             };
             *problem = Problem::info(code, &*problem.place, &*problem.message);
         }
     }
 
-    /// Reports the leftovers that no package owns. Each gap is reported separately, and remarks
+    /// Reports the leftovers. Each gap is reported separately, and remarks
     /// with the same message are combined.
-    pub(crate) fn report(&mut self, leftovers: Vec<Leftover>, owners: &HashMap<String, PackageId>) {
+    pub(crate) fn report(&mut self, leftovers: Vec<Leftover>) {
         let mut remarks: BTreeMap<(&str, String), (String, usize)> = BTreeMap::new();
         for Leftover { path, code, message, is_gap } in leftovers {
-            if owners.contains_key(&path) {
-                continue;
-            }
             match is_gap {
                 true => self.problems.push(Problem::degraded(code, format!("/{path}"), message)),
                 false => remarks.entry((code, message)).or_insert((path, 0)).1 += 1,

@@ -51,4 +51,5 @@ mod sink;
 mod source;
 mod stack;
 pub mod tar;
+pub mod test_data;
 pub mod tree;

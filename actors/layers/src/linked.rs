@@ -27,9 +27,7 @@ use kedge_artifact::digest::Digest;
 use kedge_artifact::image::FileKind;
 use kedge_artifact::problem::Problem;
 use kedge_catalogers::binary::{BinaryScanner, UserClassifiers};
-use kedge_catalogers::{
-    CatalogResult, Cataloger, CatalogerInput, SelectedReader, Selection, may_be_metadata,
-};
+use kedge_catalogers::{CatalogResult, Cataloger, SelectedReader, Selection, may_be_metadata};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -418,7 +416,7 @@ fn catalog(
     is_whole: bool,
     capture: &mut Option<Box<Capture>>,
 ) -> LinkResult {
-    let found = (cataloger.catalog)(CatalogerInput { path, bytes });
+    let found = cataloger.read(path, bytes);
     let sha256 = (is_whole && bytes.len() <= FILE_HASH_BYTES_MAX).then(|| Digest::of(bytes));
     let reader = (cataloger.name, cataloger.version);
     let kept = capture.as_mut().map(|capture| capture.keep(reader, bytes, sha256));

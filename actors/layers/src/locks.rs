@@ -3,6 +3,7 @@
 use crate::links::split;
 use crate::merged::Sighting;
 use kedge_artifact::package::{Package, PackageKind};
+use kedge_catalogers::CatalogResult;
 use kedge_catalogers::declaration::Declaration;
 use kedge_catalogers::evidence::{self, LockPlace, Role};
 use std::collections::{BTreeMap, HashMap, HashSet};
@@ -21,6 +22,8 @@ pub(crate) struct Locks {
     with_requirements: HashSet<String>,
     /// The projects in the tree, which may depend on each other.
     projects: HashSet<(PackageKind, String)>,
+    /// Names that a lock file accounts for without a package, by kind and directory.
+    names: HashSet<(PackageKind, String, String)>,
 }
 
 /// The source of a package, which determines whether projects in subdirectories use it.
@@ -105,6 +108,14 @@ impl Locks {
         *self.locked.entry((kind, root.to_owned())).or_insert(true) &= is_complete;
     }
 
+    /// Records a lock file's aliases, and its direct dependencies, which include local ones and those
+    /// for other platforms.
+    pub(crate) fn add_names(&mut self, kind: PackageKind, root: &str, lock: &CatalogResult) {
+        let direct = lock.purpose.iter().flat_map(|it| &it.asked).flat_map(|it| &it.any_of);
+        let names = direct.chain(lock.provides.iter().map(|provided| &provided.name));
+        self.names.extend(names.map(|name| (kind, root.to_owned(), normalized(name))));
+    }
+
     pub(crate) fn add_lock_of_tree(&mut self, kind: PackageKind, root: &str) {
         self.locked_trees.insert((kind, root.to_owned()));
     }
@@ -145,10 +156,11 @@ impl Locks {
         let lock = |directory: &str| self.locked.get(&(kind, directory.to_owned()));
         let is_locked_above = upward(root).any(|at| lock(at).is_some());
         let is_in_place = match place {
-            // npm's lock files list every dependency. If a dependency is missing, the lock file is
-            // out of date.
+            // An incomplete lock file has its own gap.
             LockPlace::Beside => {
-                lock(root).is_some_and(|is_complete| kind != PackageKind::Npm || !is_complete)
+                let is_current =
+                    || kind != PackageKind::Npm && !self.is_stale(project, declaration);
+                lock(root).is_some_and(|is_complete| !is_complete || is_current())
                     || upward(root).any(|at| self.locked_trees.contains(&(kind, at.to_owned())))
             }
             LockPlace::Above => is_locked_above,
@@ -168,6 +180,26 @@ impl Locks {
             Some(_) => names.all(|name| self.provides(project, name, pins.get(&**name).copied())),
             None => is_locked_above || self.with_requirements.contains(root),
         }
+    }
+
+    /// Returns true if the manifest needs a package that the lock file beside it does not list.
+    fn is_stale(&self, project: &Project<'_>, declaration: Option<&Declaration>) -> bool {
+        // Gradle refuses to build with a stale lock file, and does not lock unused constraints.
+        let declaration = declaration.filter(|_| project.kind != PackageKind::Java);
+        let Some(declaration) = declaration else { return false };
+        let is_pinned = |name: &String| declaration.pinned.iter().any(|it| it.name == *name);
+
+        // A Composer package can replace others, and a .NET framework can provide them,
+        // so only a pinned package is certain to be listed there.
+        let may_be_virtual = matches!(project.kind, PackageKind::Composer | PackageKind::Nuget);
+        let mut names = declaration.required.iter().filter(|it| !may_be_virtual || is_pinned(it));
+
+        names.any(|name| {
+            let key = (project.kind, project.root.to_owned(), normalized(name));
+            !self.names.contains(&key)
+                && !self.projects.contains(&(project.kind, key.2))
+                && !self.provides(project, name, None)
+        })
     }
 
     /// Returns true if a directory below `root` has a lock file.

@@ -2,7 +2,7 @@
 
 use crate::databases::Databases;
 use crate::links::split;
-use crate::merged::Key;
+use crate::merged::{Key, Sighting};
 use crate::relations::PackageFile;
 use crate::stack::Stack;
 use kedge_artifact::package::{Package, PackageId, PackageKind};
@@ -45,6 +45,25 @@ pub(crate) fn owners(
         }
     }
     owners
+}
+
+/// Returns the Bitnami component that installed a program. Components have no file list, but each has
+/// its own directory, and a program in a shared directory has the name of its component.
+pub(crate) fn of_bitnami(
+    managed: &BTreeMap<Key, Package>,
+    program: &Sighting,
+) -> Option<PackageId> {
+    let inside = program.path.strip_prefix("opt/bitnami/")?;
+    let (directory, _) =
+        inside.split_once('/').filter(|_| program.package.kind == PackageKind::Binary)?;
+
+    let component = |name: &str| {
+        let first =
+            (PackageKind::Bitnami, name.to_owned(), String::new(), String::new(), String::new());
+        let (_, package) = managed.range(first..).next()?;
+        (package.kind == PackageKind::Bitnami && package.name == name).then(|| package.id.clone())
+    };
+    component(&program.package.name).or_else(|| component(directory))
 }
 
 /// Kind, name and architecture of an owner.

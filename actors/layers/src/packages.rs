@@ -8,7 +8,7 @@ use crate::limits::PACKAGES_PER_LAYER_MAX;
 use crate::links::split;
 use crate::merged::{Key, Sighting, Sightings, add};
 use crate::numbers::NumberMap;
-use crate::owners::owners;
+use crate::owners::{of_bitnami, owners};
 use crate::package_notes;
 use crate::purls::os_purl;
 use crate::relations::{self, PackageFile};
@@ -34,7 +34,9 @@ impl<'a> Squash<'a> {
         let (os, mut others, mut files) = self.sightings(&databases);
         self.mark_provenance(&mut others);
         self.mark_development(&mut others, &files);
-        let leftovers = self.account(&mut others, self.is_directory && distro.is_none());
+        let is_project = self.is_directory && distro.is_none();
+        let mut leftovers = self.account(&mut others, is_project);
+        let test_directories = self.mark_test_data(&mut others, is_project);
         sbom_file::keep_unseen(&mut others, |sighting| &sighting.package);
         jvm::keep_undescribed(&mut others, |sighting| &sighting.package, |it| &it.path);
         self.name_archives(&mut others);
@@ -45,9 +47,11 @@ impl<'a> Squash<'a> {
             self.add_licenses(&mut sighting.package);
             join(&mut merged, &mut files, sighting, None);
         }
-        // Conda also owns files, although it is not the distribution's package manager.
-        let conda = |sighting: &mut Sighting| sighting.package.kind == PackageKind::Conda;
-        for sighting in others.extract_if(.., conda) {
+        // Conda and Bitnami also own files, although they are not the distribution's package manager.
+        let installs = |it: &mut Sighting| {
+            matches!(it.package.kind, PackageKind::Conda | PackageKind::Bitnami)
+        };
+        for sighting in others.extract_if(.., installs) {
             join(&mut merged, &mut files, sighting, None);
         }
         let unread: Vec<String> = self.stack.unread().map(|seen| seen.path.to_string()).collect();
@@ -55,10 +59,13 @@ impl<'a> Squash<'a> {
         let evidence = evidence.chain(leftovers.iter().map(|it| it.path.as_str())).collect();
         let owners = owners(&self.stack, &merged, &files, &evidence, &databases, going_on);
         self.report_unread_links(&owners);
-        self.report(leftovers, &owners);
+        leftovers.retain(|leftover| !owners.contains_key(&leftover.path));
+        self.report_development_directories(test_directories, &leftovers);
+        self.report(leftovers);
         package_notes::remove_installed(&mut others, &merged, &owners);
         for sighting in others {
             let owner = owners.get(&sighting.path).cloned();
+            let owner = owner.or_else(|| of_bitnami(&merged, &sighting));
             join(&mut merged, &mut files, sighting, owner);
         }
         let relationships = self.relationships(&files, &databases, going_on);

@@ -14,7 +14,7 @@ use kedge_artifact::package::Package;
 use crate::cache::Texts;
 use crate::examine::{Examiner, Hit, PackageRows};
 use crate::ids::{self, Ids};
-use crate::matchers::java::Evidence;
+use crate::matchers::java::{self, Evidence};
 use crate::rating::Ratings;
 use crate::{fix, risk, severity};
 
@@ -234,7 +234,7 @@ fn draft(
             related,
             assumed: match lookup.is_short() {
                 true => Evidence::of(package).assumption(first.name()),
-                false => String::new(),
+                false => java::rebuild_note(package).to_owned(),
             },
         },
     };

@@ -13,6 +13,7 @@ use kedge_artifact::ubuntu;
 
 use crate::channels::Channels;
 use crate::matchers::Role;
+use crate::matchers::os::source_name;
 use crate::{MatchOptions, vendor};
 
 /// The advisory data selected for an image's OS packages.
@@ -24,6 +25,8 @@ pub(crate) struct DistroData {
     pub(crate) base: Scope,
     /// The scope of statements that apply to all releases, such as Alpine's rejections.
     everywhere: Option<Scope>,
+    /// The scope of the next Debian release, if the image has backports from it.
+    backports: Option<Scope>,
     /// When the advisories were fetched; `None` if there is no data.
     pub(crate) fetched: Option<Timestamp>,
     /// The upstream distribution's scope, which lists vulnerabilities that this distribution has
@@ -43,11 +46,38 @@ pub(crate) struct DistroData {
 impl DistroData {
     /// Returns the scopes to look a package up in, with their roles. Empty if there is no data.
     pub(crate) fn scopes(&self, package: &Package) -> impl Iterator<Item = (&Scope, Role)> {
-        let base = self.fetched.map(|_| (&self.base, Role::Base));
+        let base =
+            self.fetched.map(|_| (self.of_backport(package).unwrap_or(&self.base), Role::Base));
         let everywhere = self.everywhere.iter().map(|scope| (scope, Role::Base));
         let disclosures = self.disclosures.iter().map(|(scope, _)| (scope, Role::Disclosure));
         let rest = everywhere.chain(disclosures).chain(self.channels.scopes(package));
         base.into_iter().chain(rest.filter(|_| self.fetched.is_some()))
+    }
+
+    /// Returns the release that a Debian backport was taken from.
+    pub(crate) fn of_backport(&self, package: &Package) -> Option<&Scope> {
+        self.backports.as_ref().filter(|_| is_backport(package))
+    }
+
+    /// Returns true if Red Hat built the package for a product that RHEL's advisories do not cover.
+    pub(crate) fn is_of_layered_product(&self, package: &Package) -> bool {
+        matches!(&self.base, Scope::Distro { id, .. } if id == "rhel")
+            && vendor::is_of_layered_product(package)
+    }
+
+    /// Returns true if there is no evidence that the distribution's advisories cover the package:
+    /// it names another builder, and no advisory has its name.
+    pub(crate) fn is_untracked(&self, package: &Package, source: &dyn AdvisorySource) -> bool {
+        let is_listed = |(scope, _): (&Scope, Role)| {
+            let names = [package.name.as_str(), source_name(package)];
+            names.iter().any(|name| source.rows(scope, name).is_ok_and(|rows| !rows.is_empty()))
+        };
+        let is_unlisted =
+            || vendor::has_other_builder(package) && !self.scopes(package).any(is_listed);
+
+        package.kind == self.kind
+            && self.fetched.is_some()
+            && (self.is_of_layered_product(package) || is_unlisted())
     }
 
     /// Returns true if the package comes from a vendor's repository and not from the distribution.
@@ -234,6 +264,7 @@ pub(crate) fn choose(
     let ends = names.flat_map(|name| versions.iter().map(move |version| (name, version)));
     Some(DistroData {
         kind: family.kind,
+        backports: fetched.and_then(|_| backports(sbom, &base, source, problems)),
         fetched,
         disclosures,
         channels,
@@ -246,6 +277,42 @@ pub(crate) fn choose(
         ends: ends.into_iter().find_map(|(name, version)| source.end_of_life(name, version)),
         base,
     })
+}
+
+/// The suffix of a backport's version starts with this mark: `8.10.1-1~bpo12+1`.
+pub(crate) const BACKPORT_MARK: &str = "~bpo";
+
+fn is_backport(package: &Package) -> bool {
+    package.kind == Deb && package.version.contains(BACKPORT_MARK)
+}
+
+/// Returns the release whose advisories apply to an image's Debian backports. A backport is a
+/// rebuild of a package from the next release (backports.debian.org, "Contribute").
+fn backports(
+    sbom: &Sbom,
+    base: &Scope,
+    source: &dyn AdvisorySource,
+    problems: &mut Vec<Problem>,
+) -> Option<Scope> {
+    let Scope::Distro { id, version, .. } = base else { return None };
+    if id != "debian" || !sbom.packages.iter().any(is_backport) {
+        return None;
+    }
+
+    let next = (u16::from(version.parse::<u8>().ok()?) + 1).to_string();
+    let scope = |version: &str| Scope::Distro {
+        id: id.clone(),
+        version: version.to_owned(),
+        channel: String::new(),
+    };
+    let found = [scope(&next), scope("sid")].into_iter().find(|it| source.coverage(it).is_some());
+
+    if found.is_none() {
+        let label = scope(&next).label();
+        let what = format!("no advisory data for {label}: backports from it were not checked");
+        problems.push(Problem::error("advisory_data_missing", label, what));
+    }
+    found
 }
 
 /// Returns the Debian or Ubuntu version for a codename.

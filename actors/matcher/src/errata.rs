@@ -1,4 +1,4 @@
-//! Errata of AlmaLinux and Rocky Linux that fix other builds than the installed one.
+//! Errata for AlmaLinux, Rocky Linux and CentOS that fix other builds than the installed one.
 //!
 //! Each erratum lists all lower versions as affected, although a release has several lines of
 //! builds: one for each minor release, and those of Rocky's special interest groups (SIGs).
@@ -21,6 +21,9 @@ pub(crate) fn suppress(
     examined: &PackageRows<'_>,
 ) -> Option<(&'static str, String)> {
     let Scope::Distro { id, .. } = &draft.finding.scope else { return None };
+    if id == "rhel" {
+        return in_centos_rebuild(draft, examined);
+    }
     if id != "almalinux" && id != "rocky" {
         return None;
     }
@@ -37,6 +40,28 @@ pub(crate) fn suppress(
     let originals = ids::sorted(originals.into_iter()).join(", ");
     let reason = format!("the installed version contains the fix from {originals}");
     (!originals.is_empty()).then_some((EARLIER_ERRATUM, reason))
+}
+
+/// CentOS rebuilds `97.el7_9.5` as `97.el7.centos.5` if it changes the package, and RPM sorts that
+/// release before `97.el7_9.1`. The releases are therefore compared without the minor release.
+fn in_centos_rebuild(draft: &Draft, examined: &PackageRows<'_>) -> Option<(&'static str, String)> {
+    const MARK: &str = ".centos";
+    if !draft.finding.why.compared_version.contains(MARK) {
+        return None;
+    }
+
+    let has_fix = |hit: &Hit<'_>| {
+        let fixed = hit.fixed()?;
+        let (major, minor) = minor_release_of(fixed)?;
+        let fixed = fixed.replace(&format!(".el{major}_{minor}"), &format!(".el{major}"));
+        let installed = hit.lookup.version.replace(MARK, "");
+        hit.lookup.scheme.compare(&installed, &fixed).ok().filter(|order| order.is_ge())
+    };
+    let is_in_draft = |hit: &&Hit<'_>| draft.same.binary_search(&hit.vulnerability().id).is_ok();
+    let mut hits = examined.hits.iter().filter(is_in_draft).peekable();
+
+    let is_fixed = hits.peek().is_some() && hits.all(|hit| has_fix(hit).is_some());
+    is_fixed.then(|| (OTHER_BUILD, "CentOS rebuilt a version that contains the fix".to_owned()))
 }
 
 /// Returns true if the hit is a SIG's rebuild of a fix, and the installed build is not the SIG's.

@@ -4,7 +4,9 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use kedge_artifact::advisory::{AdvisorySource, Affected, Candidate, Verdict, Vulnerability};
+use kedge_artifact::advisory::{
+    AdvisorySource, Affected, Candidate, Scope, Verdict, Vulnerability,
+};
 use kedge_artifact::package::Package;
 use kedge_artifact::problem::{Problem, ProblemSeverity};
 
@@ -250,6 +252,10 @@ impl<'a> Examiner<'a> {
             }
         }
         into.fixed.push((Arc::clone(rows), fixed));
+
+        if matches!(lookup.scope, Scope::Ecosystem { .. }) {
+            into.hits.retain(|hit| !is_replaced(hit, rows));
+        }
     }
 
     /// Returns the texts of a hit's record. If they cannot be read, records a problem and returns
@@ -288,6 +294,19 @@ impl<'a> Examiner<'a> {
         };
         self.problems.insert(problem);
     }
+}
+
+/// Returns true if a hit has only the range of the CVE's author, while the ecosystem's database has
+/// a reviewed advisory for the same CVE.
+fn is_replaced(hit: &Hit<'_>, rows: &Rows) -> bool {
+    let is_from_nvd = |record: &Vulnerability| record.driver == "nvd";
+    let record = hit.vulnerability();
+
+    is_from_nvd(record)
+        && rows.of(hit.lookup.level).any(|(_, other, _)| {
+            !is_from_nvd(&other.vulnerability)
+                && ids::covered_ids(&other.vulnerability).any(|id| *id == record.id)
+        })
 }
 
 /// Selects the most similar packages among those that share a short name.

@@ -11,14 +11,15 @@ use crate::headers::{KERNEL_HEADERS, is_kernel_headers};
 use crate::ids::{self, Ids};
 use crate::matchers::go::LinkedCode;
 use crate::matchers::java::Evidence;
+use crate::owner::{Owner, OwnerRole};
 use crate::{cpe, errata};
 
 /// The inputs of the suppression rules for one package.
 pub(crate) struct Suppressor<'a> {
     pub(crate) package: &'a Package,
     pub(crate) examined: &'a PackageRows<'a>,
-    /// The OS package that owns the package's files, and its vulnerability statuses.
-    pub(crate) owner: Option<(&'a Package, &'a Verdicts)>,
+    /// The package that owns the package's files, and its vulnerability statuses.
+    pub(crate) owner: Option<(Owner<'a>, &'a Verdicts)>,
     pub(crate) distro: Option<&'a DistroData>,
     /// For a Go module, the code that is linked into the binaries.
     pub(crate) inside: Option<LinkedCode<'a>>,
@@ -83,9 +84,9 @@ impl Suppressor<'_> {
     /// packages without changing the version that other feeds compare.
     fn by_owner(&self, draft: &Draft) -> Option<(&'static str, String)> {
         let package = self.package;
-        let (owner, verdicts) = self.owner?;
-        // The distribution does not patch a vendor's build, and NVD may not list the owner.
-        if self.distro.is_some_and(|distro| distro.is_vendor_build(owner)) {
+        let (Owner { package: owner, role }, verdicts) = self.owner?;
+        // The distribution does not patch other builds, and their feeds may not list the owner.
+        if role != OwnerRole::Distribution {
             let reason = || format!("reported for the owning package {}", owner.name);
             return covers(&verdicts.open, draft).then(|| ("owned_by_os_package", reason()));
         }

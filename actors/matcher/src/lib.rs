@@ -21,6 +21,7 @@ pub mod limits;
 mod channels;
 mod distro;
 mod matchers;
+mod owner;
 mod shared;
 mod support;
 mod vendor;
@@ -69,6 +70,7 @@ pub use channels::{has_extended_support, has_fips_builds, shows_extended_support
 pub use coverage::{NVD_DATA_MISSING, lacks_rating};
 pub use dedupe::highest_epss;
 pub use headers::{KERNEL_HEADERS, KERNEL_HEADERS_SUPPRESSED};
+pub use matchers::java::JAVA_NOT_IDENTIFIED;
 pub use matchers::kinds::{ecosystem_of, is_same_name, scheme_of};
 pub use names::{is_in_range, names};
 pub use needs::needed_scopes;
@@ -80,7 +82,7 @@ pub use vex::attached::AttachedVex;
 
 /// Version of the matching rules, and part of the cache key for results. Increment it whenever the
 /// same inputs would produce a different result.
-pub const RULES_VERSION: &str = "14";
+pub const RULES_VERSION: &str = "15";
 
 #[derive(Debug, Clone, Default)]
 pub struct MatchOptions {

@@ -182,7 +182,8 @@ impl<'a> VersionComparer<'a> {
     /// `bound_count` is the number of distinct bounds in the rows.
     pub(crate) fn new(lookup: &'a Lookup<'a>, bound_count: usize, options: Options) -> Self {
         let version = lookup.version.as_ref();
-        let lead = lead(lookup.scope, version);
+        // Java's `1.8.0_392` equals `8_392`.
+        let lead = lead(lookup.scope, version).filter(|_| lookup.scheme != Scheme::Jvm);
         let error = lookup.scheme.validate(version).err();
         Self { lookup, options, lead, error, known: vec![None; bound_count] }
     }

@@ -1,6 +1,6 @@
 //! The matching pipeline for one SBOM.
 
-use std::collections::{BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
 
 use kedge_artifact::advisory::{AdvisorySource, Scope};
@@ -19,6 +19,7 @@ use crate::ignore::Suppressor;
 use crate::limits::{FINDINGS_MAX, PROBLEMS_MAX};
 use crate::matchers::go::LinkedCode;
 use crate::matchers::{self, CPE, Context, Plan, kinds};
+use crate::owner::Owner;
 use crate::rating::Ratings;
 use crate::shared::{self, RatedDrafts};
 use crate::vex::Statements;
@@ -105,33 +106,22 @@ fn newest(source: &dyn AdvisorySource, chosen: Option<&DistroData>) -> Option<Ti
     fetched.chain(chosen.and_then(|chosen| chosen.fetched)).max()
 }
 
-/// A package, its owning OS package and its lookups.
+/// A package, its owner and its lookups.
 pub(crate) struct PlannedPackage<'a> {
     pub(crate) package: &'a Package,
-    pub(crate) owner: Option<&'a Package>,
+    pub(crate) owner: Option<Owner<'a>>,
     pub(crate) plan: Plan<'a>,
 }
 
 /// Plans all packages, grouped by owner so that only one owner's results are held at a time.
 pub(crate) fn planned<'a>(sbom: &'a Sbom, context: &'a Context<'a>) -> Vec<PlannedPackage<'a>> {
-    // Few packages own others, so index only those.
-    let ids: HashSet<&PackageId> =
-        sbom.packages.iter().filter_map(|package| package.owned_by.as_ref()).collect();
-    let owning =
-        sbom.packages.iter().filter(|package| !ids.is_empty() && ids.contains(&package.id));
-    let owners: HashMap<&PackageId, &Package> =
-        owning.map(|package| (&package.id, package)).collect();
-    let owner_of = |package: &Package| {
-        let owner = *owners.get(package.owned_by.as_ref()?)?;
-        (owner.kind.is_os() && !package.kind.is_os()).then_some(owner)
-    };
     let plan = |package: &'a Package| PlannedPackage {
         package,
-        owner: owner_of(package),
+        owner: context.owners.of_package(package),
         plan: matchers::plan(package, context),
     };
     let mut packages: Vec<PlannedPackage<'_>> = sbom.packages.iter().map(plan).collect();
-    packages.sort_by_key(|planned| planned.owner.map(|owner| &owner.id));
+    packages.sort_by_key(|planned| planned.owner.map(|owner| &owner.package.id));
     packages
 }
 
@@ -190,7 +180,7 @@ impl<'a> Run<'a> {
     pub(crate) fn count(
         &mut self,
         package: &'a Package,
-        owner: Option<&'a Package>,
+        owner: Option<Owner<'a>>,
         plan: &Plan<'_>,
     ) {
         if self.context.matches_only_malware(package) {
@@ -199,7 +189,8 @@ impl<'a> Run<'a> {
         }
         // A binary that an OS package owns counts as part of that package.
         let is_program = package.kind.family() == Family::Program;
-        let counted = owner.filter(|_| is_program).unwrap_or(package);
+        let owner = owner.filter(|owner| owner.is_substitute());
+        let counted = owner.filter(|_| is_program).map_or(package, |owner| owner.package);
         self.coverage.count(counted, plan, self.context, self.source);
         self.problems.extend(plan.reported_problem(owner.is_some(), self.source));
     }
@@ -208,12 +199,7 @@ impl<'a> Run<'a> {
         FINDINGS_MAX.saturating_sub(self.findings.len() + self.suppressed.len())
     }
 
-    pub(crate) fn add(
-        &mut self,
-        package: &'a Package,
-        owner: Option<&'a Package>,
-        plan: &Plan<'_>,
-    ) {
+    pub(crate) fn add(&mut self, package: &'a Package, owner: Option<Owner<'a>>, plan: &Plan<'_>) {
         // Malware runs on installation, so it also counts in development dependencies.
         let only_malware = self.context.matches_only_malware(package);
         let is_needed =
@@ -225,7 +211,7 @@ impl<'a> Run<'a> {
             self.left_out += 1;
             return;
         }
-        self.examiner.is_owned = owner.is_some();
+        self.examiner.is_owned = owner.is_some_and(Owner::is_substitute);
         let mut examined = self.examiner.examine(package, &plan.lookups, self.context);
         if let Some(distro) = self.context.distro {
             examined.add_stream_fixes(package, &distro.channels);
@@ -248,10 +234,9 @@ impl<'a> Run<'a> {
         }
 
         if let Some(owner) = owner {
-            self.examine_owner(owner);
+            self.examine_owner(owner.package);
         }
-        let known = self.owner.as_ref().filter(|_| owner.is_some());
-        let owner = known.map(|(owner, verdicts)| (*owner, verdicts));
+        let owner = owner.zip(self.owner.as_ref().map(|(_, verdicts)| verdicts));
         let (distro, inside) = (self.context.distro, LinkedCode::of(package));
         let suppressor = Suppressor { package, examined: &examined, owner, distro, inside };
         let ratings = if is_headers { &mut self.header_ratings } else { &mut self.ratings };
@@ -360,6 +345,7 @@ impl<'a> Run<'a> {
             problems.push(Problem::info(DEVELOPMENT_NOT_MATCHED, "", message));
         }
         problems.extend(headers::remark(&self.sbom.packages));
+        problems.extend(matchers::java::unidentified(self.sbom));
         problems.extend(go_by_version(self.sbom, &self.findings));
         problems.extend(os_by_nvd(&self.findings).filter(|_| self.context.uses_nvd_for_os));
         problems.extend(coverage::unfixed_without_nvd(self.context, self.source));

@@ -7,23 +7,35 @@
 use kedge_artifact::package::{Package, PackageDetails, PackageKind};
 use kedge_artifact::sbom::Sbom;
 
-/// Parts of the maintainer field of vendors' packages, in lower case. Whole domains would also match employees
-/// who maintain packages in Debian.
-const MAINTAINERS: [&str; 13] = [
-    "nginx packaging",
-    "nginx-packaging@",
-    "support@docker.com",
-    "cudatools@nvidia.com",
-    "developers@lists.mariadb.org",
-    "mysql-build@oss.oracle.com",
-    "packaging@mongodb.com",
-    "dev@couchdb.apache.org",
-    "info@elastic.co",
-    "contact@grafana.com",
-    "support@gitlab.com",
-    "support@influxdb.com",
-    "@nodesource.com",
+use crate::matchers::os::source_name;
+
+/// Endings of words that name a team or a role in the maintainer field.
+const ROLES: [&str; 14] = [
+    "build",
+    "contact",
+    "dev",
+    "developers",
+    "engineering",
+    "help",
+    "info",
+    "maintainers",
+    "packages",
+    "packaging",
+    "release",
+    "support",
+    "team",
+    "tools",
 ];
+
+/// Parts of the maintainer field of the distributions' own deb and APK packages, in lower case.
+const DISTRIBUTORS: [&str; 6] =
+    ["alpinelinux", "canonical", "chainguard", "debian", "ubuntu", "wolfi"];
+
+/// Parts of versions that only the distributions use.
+const DISTRIBUTION_MARKS: [&str; 2] = ["~bpo", "+dfsg"];
+
+/// Shorter names occur in addresses by chance.
+const PROJECT_BYTES_MIN: usize = 4;
 
 /// Parts of versions that only vendors use, even when a Debian team is the maintainer.
 const VERSION_MARKS: [&str; 6] = ["pgdg", ".remi", ".ngx", "nodesource", "deb.sury.org", "+0~20"];
@@ -67,10 +79,9 @@ pub(crate) fn is_vendor_build(package: &Package, is_derivative: bool) -> bool {
     if !matches!(package.kind, PackageKind::Deb | PackageKind::Rpm | PackageKind::Apk) {
         return false;
     }
-    let has = |text: &str, parts: &[&str]| parts.iter().any(|part| text.contains(part));
     let version = package.version.to_ascii_lowercase();
-    let maintainer = package.origin.as_deref().unwrap_or_default().to_ascii_lowercase();
-    if has(&maintainer, &MAINTAINERS) || has_vendor_mark(&version) {
+    let maintainer = maintainer(package);
+    if has_vendor_mark(&version) || is_packaged_by_its_project(package, &maintainer) {
         return true;
     }
     if let PackageDetails::Rpm { vendor, .. } = &package.details {
@@ -80,7 +91,56 @@ pub(crate) fn is_vendor_build(package: &Package, is_derivative: bool) -> bool {
     let mut words = version.split(|c: char| !c.is_ascii_alphabetic());
     package.kind == PackageKind::Deb
         && words.any(|word| CODENAMES.contains(&word))
-        && !has(&maintainer, &["debian", "ubuntu", "canonical"])
+        && !has(&maintainer, &DISTRIBUTORS)
+}
+
+/// Returns true if the package names a builder that may not be the distribution. Individuals
+/// maintain packages in Debian and Alpine, so this alone does not show a vendor's build.
+pub(crate) fn has_other_builder(package: &Package) -> bool {
+    let maintainer = maintainer(package);
+    matches!(package.kind, PackageKind::Deb | PackageKind::Apk)
+        && !maintainer.is_empty()
+        && !has(&maintainer, &DISTRIBUTORS)
+        && !has(&package.version, &DISTRIBUTION_MARKS)
+}
+
+/// Returns true for Red Hat's build for a product on top of RHEL, such as OpenShift or Satellite.
+/// Its release has the product's tag (`.el9ap`, `.rhaos4.16.el9`), and RHEL's advisories omit it.
+pub(crate) fn is_of_layered_product(package: &Package) -> bool {
+    let release = package.version.rsplit_once('-').map_or("", |(_, release)| release);
+    let is_product_tag = |tag: &str| {
+        let product = tag.strip_prefix("el").filter(|rest| rest.starts_with(char::is_numeric));
+        let product = product.unwrap_or_default().trim_start_matches(char::is_numeric);
+        // `a` is RHEL for another architecture, and `fdp` is part of RHEL's advisories.
+        product.len() > 1 && product != "fdp" && product.starts_with(char::is_alphabetic)
+            || tag.starts_with("rhaos")
+            || ["assembly", "jbcs"].contains(&tag)
+    };
+    package.kind == PackageKind::Rpm && release.split('.').any(is_product_tag)
+}
+
+/// Returns true if the maintainer is a team of the packaged project, such as `NGINX Packaging` for
+/// `nginx`, and not of the distribution.
+fn is_packaged_by_its_project(package: &Package, maintainer: &str) -> bool {
+    let mut name = source_name(package).split(|c: char| !c.is_ascii_alphabetic());
+    let project = name.next().unwrap_or_default();
+
+    // A host such as `lists.example.dev` does not name a role.
+    let without_host = maintainer.split('@').next().unwrap_or_default();
+    let mut words = without_host.split(|c: char| !c.is_ascii_alphabetic());
+
+    has_other_builder(package)
+        && project.len() >= PROJECT_BYTES_MIN
+        && maintainer.contains(project)
+        && words.any(|word| ROLES.iter().any(|role| word.ends_with(role)))
+}
+
+fn maintainer(package: &Package) -> String {
+    package.origin.as_deref().unwrap_or_default().to_ascii_lowercase()
+}
+
+fn has(text: &str, parts: &[&str]) -> bool {
+    parts.iter().any(|part| text.contains(part))
 }
 
 /// Checks only the revision, because the upstream version of a snapshot may contain anything.

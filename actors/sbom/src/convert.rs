@@ -92,7 +92,7 @@ fn common(sbom: &Sbom) -> Vec<Loss> {
         Loss::carried("image layers", sbom.target.layers.len()),
         Loss::carried("analysis problems", sbom.problems.len()),
         Loss::carried("names of binaries owned by OS packages", count_owned_binaries(sbom)),
-        Loss::gone("functions of Go binaries", count(sbom, has_functions)),
+        Loss::carried("functions of Go binaries", count(sbom, has_functions)),
     ]
 }
 
@@ -168,15 +168,15 @@ fn syft_losses(sbom: &Sbom) -> Vec<Loss> {
     vec![
         Loss::carried("analysis problems", sbom.problems.len() - notes),
         Loss::gone("analysis notes", notes),
-        Loss::gone("development dependency flags", count(sbom, developing)),
+        Loss::carried("development dependency flags", count(sbom, developing)),
         Loss::gone("platform variant", usize::from(variant)),
         Loss::gone("layer blob digests", blobs),
         Loss::gone("installed sizes", count(sbom, sized)),
         Loss::gone("suppliers", count(sbom, supplied)),
         Loss::gone("source packages outside the purl", count(sbom, source_version)),
-        Loss::gone("Java class packages of archives without a group", count(sbom, placed)),
-        Loss::gone("binaries owned by OS packages", count_owned_binaries(sbom)),
-        Loss::gone("functions of Go binaries", count(sbom, has_functions)),
+        Loss::carried("Java class packages of archives without a group", count(sbom, placed)),
+        Loss::carried("binaries owned by OS packages", count_owned_binaries(sbom)),
+        Loss::carried("functions of Go binaries", count(sbom, has_functions)),
     ]
 }
 

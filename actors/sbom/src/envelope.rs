@@ -111,21 +111,8 @@ fn predicate(bytes: &[u8]) -> Option<Predicate> {
 
 /// Returns the document as UTF-8 without a byte order mark.
 pub(super) fn text(bytes: &[u8]) -> Result<Cow<'_, [u8]>, SbomError> {
-    if let Some(rest) = bytes.strip_prefix(b"\xef\xbb\xbf") {
-        return Ok(Cow::Borrowed(rest));
-    }
-    let (rest, is_little) = match bytes {
-        [0xff, 0xfe, rest @ ..] => (rest, true),
-        [0xfe, 0xff, rest @ ..] => (rest, false),
-        _ => return Ok(Cow::Borrowed(bytes)),
-    };
-    let unit = |pair| if is_little { u16::from_le_bytes(pair) } else { u16::from_be_bytes(pair) };
-    let (pairs, odd) = rest.as_chunks::<2>();
-    let text = char::decode_utf16(pairs.iter().copied().map(unit)).collect::<Result<String, _>>();
-    match text {
-        Ok(text) if odd.is_empty() => Ok(Cow::Owned(text.into_bytes())),
-        Ok(_) | Err(_) => Err(SbomError::Malformed("invalid UTF-16".to_owned())),
-    }
+    kedge_artifact::encoding::to_utf8(bytes)
+        .map_err(|error| SbomError::Malformed(error.to_string()))
 }
 
 /// Unwraps envelopes until `is_document` accepts the content. Returns `None` if there is no

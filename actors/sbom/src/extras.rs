@@ -33,7 +33,7 @@ pub(super) struct Extras {
     source: Option<SourcePackage>,
     licenses: Vec<String>,
     locations: Vec<Location>,
-    owned_by: Option<PackageId>,
+    pub(super) owned_by: Option<PackageId>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     development: bool,
     size: Option<u64>,
@@ -75,10 +75,15 @@ impl Extras {
             development: package.development,
             size: package.size,
             origin: package.origin.clone(),
-            details: details(package),
+            details: package.details.clone(),
             contains: Vec::new(),
             not_needed: Vec::new(),
         }
+    }
+
+    /// Returns true if the standard fields of the document omit the package's identifiers.
+    pub(super) const fn is_of_owned_binary(&self) -> bool {
+        self.purl.is_some()
     }
 
     pub(super) fn package(
@@ -105,16 +110,6 @@ impl Extras {
             details: self.details,
         }
     }
-}
-
-/// Returns the details without the function lists of Go binaries, which are larger than all other
-/// data.
-fn details(package: &Package) -> PackageDetails {
-    let mut details = package.details.clone();
-    if let PackageDetails::Go { code, .. } = &mut details {
-        (code.packages, code.functions) = (None, None);
-    }
-    details
 }
 
 /// The binaries that are owned by an OS package. Distributions fix vulnerabilities without changing

@@ -104,6 +104,12 @@ pub(super) fn with_capitals(name: String, id: Option<&str>) -> String {
     }
 }
 
+/// Returns true for a project's own Go module, which Trivy lists without a version. A scan of the
+/// `go.mod` does not list it.
+pub(super) fn is_own_go_module(package_type: Option<&str>, version: Option<&str>) -> bool {
+    package_type == Some("gomod") && version.is_none_or(str::is_empty)
+}
+
 /// Normalizes a Python project name (PEP 503): lowercase, with each run of `.`, `-` and `_`
 /// replaced by one dash.
 #[must_use]

@@ -29,6 +29,21 @@ pub(crate) trait Documents: Send + Sync {
         &'a self,
         descriptor: &'a Descriptor,
     ) -> BoxFuture<'a, Result<Bytes, TargetError>>;
+
+    /// Returns true if the manifest is known to be absent.
+    fn lacks(&self, _: &Descriptor) -> bool {
+        false
+    }
+}
+
+/// Removes the absent images from an index, unless all are absent. `docker save` writes the index
+/// of all platforms, but the content of only those that were pulled.
+fn present(mut index: ImageIndex, documents: &dyn Documents) -> ImageIndex {
+    let is_present = |child: &IndexChild| !documents.lacks(&child.descriptor);
+    if index.children.iter().any(|child| !child.attestation && is_present(child)) {
+        index.children.retain(is_present);
+    }
+    index
 }
 
 /// Follows indexes from `root` to the image.
@@ -52,6 +67,7 @@ pub(crate) async fn follow(
                 return Ok(Image { index, ..image });
             }
             Document::Index(found) => {
+                let found = present(found, documents);
                 let child = choose(&found, platform).map_err(TargetError::manifest(place))?;
                 let bytes = documents.manifest(&child.descriptor).await?;
                 index.get_or_insert(current.digest);
@@ -87,6 +103,7 @@ pub(crate) async fn platforms(
                 found.push(config.platform());
             }
             Document::Index(index) => {
+                let index = present(index, documents);
                 for child in index.children.into_iter().filter(|child| !child.attestation) {
                     match child.platform {
                         Some(platform) => found.push(platform),

@@ -28,7 +28,7 @@ pub(crate) struct ExplainArgs {
 }
 
 pub(crate) fn run(session: &Session, args: &ExplainArgs) -> Result<Exit, Failure> {
-    let document = ScanDocument::read(&input::document(&args.input)?)?;
+    let document = ScanDocument::read(&input::text(&args.input)?)?;
     let about = |finding: &&Finding| {
         let ids = finding.aliases.iter().chain(&finding.cves).chain([&finding.vulnerability]);
         ids.into_iter().any(|id| id.eq_ignore_ascii_case(&args.id))

@@ -221,7 +221,7 @@ async fn export(session: &Session, args: &ExportArgs) -> Result<(), Failure> {
 }
 
 pub(crate) fn signing_key(path: &Path) -> Result<SigningKey, Failure> {
-    let pem = crate::input::document(path)?;
+    let pem = crate::input::text(path)?;
     SigningKey::from_pem(&pem)
         .map_err(|error| Failure::usage(format!("{}: {error}", path.display())))
 }

@@ -110,7 +110,7 @@ async fn get(session: &Session, args: &GetArgs) -> Result<(), Failure> {
 async fn set(session: &Session, args: SetArgs) -> Result<(), Failure> {
     let value = match (args.value, &args.file) {
         (Some(value), _) => value.into_bytes(),
-        (None, Some(file)) => input::document(file)?,
+        (None, Some(file)) => input::text(file)?,
         (None, None) => return Err(Failure::usage("pass a value or --file")),
     };
     if value.len() > PARAMETER_BYTES_MAX {

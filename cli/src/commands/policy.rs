@@ -276,7 +276,7 @@ async fn get(session: &Session, id: &str) -> Result<PolicyRecord, Failure> {
 
 /// Reads a document as raw JSON. The node validates it and reports every error.
 fn raw(path: &Path) -> Result<Box<RawValue>, Failure> {
-    serde_json::from_slice(&input::document(path)?)
+    serde_json::from_slice(&input::text(path)?)
         .map_err(|error| Failure::error(format!("{} is not JSON: {error}", path.display())))
 }
 

@@ -255,7 +255,7 @@ async fn store(session: &Session, args: RegistryArgs, write: Write) -> Result<()
 }
 
 fn certificates(path: &Path) -> Result<String, Failure> {
-    let bytes = input::document(path)?;
+    let bytes = input::text(path)?;
     let text = String::from_utf8(bytes);
     text.map_err(|_| Failure::error(format!("{}: no PEM certificates found", path.display())))
 }

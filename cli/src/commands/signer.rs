@@ -105,7 +105,7 @@ fn read_public(path: &Path) -> Result<String, Failure> {
     if path.to_string_lossy().contains("://") {
         return Err(Failure::usage("URLs and KMS keys are not supported").hint(hint));
     }
-    let text = String::from_utf8(input::document(path)?)
+    let text = String::from_utf8(input::text(path)?)
         .map_err(|_| Failure::usage(format!("{place} is not a text file")))?;
     if text.contains("PRIVATE KEY") {
         return Err(Failure::usage(format!("{place} contains a private key")).hint(hint));

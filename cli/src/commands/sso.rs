@@ -186,13 +186,13 @@ fn read_metadata(source: String) -> Result<(Option<String>, Option<String>), Fai
     if source.starts_with("https://") || source.starts_with("http://") {
         return Ok((Some(source), None));
     }
-    let text = String::from_utf8(input::document(source.as_ref())?)
+    let text = String::from_utf8(input::text(source.as_ref())?)
         .map_err(|_| Failure::usage("--metadata: the file must be UTF-8 XML"))?;
     Ok((None, Some(text)))
 }
 
 fn read_certificates(path: &Path) -> Result<String, Failure> {
-    String::from_utf8(input::document(path)?)
+    String::from_utf8(input::text(path)?)
         .map_err(|_| Failure::usage("--provider-cacert: not a PEM file"))
 }
 

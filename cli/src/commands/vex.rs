@@ -117,7 +117,7 @@ async fn add(session: &Session, args: AddArgs) -> Result<(), Failure> {
     let name = args.name.or(own.filter(|name| name != "-"));
     let name = name.ok_or_else(|| Failure::usage("the document needs a name; pass --name"))?;
     let request = Request::new(AddVexDocument { query: AddVexQuery { name } })
-        .with_body("application/json", input::document(&args.file)?);
+        .with_body("application/json", input::text(&args.file)?);
     let client = session.client()?;
     let added: VexDocument = client.json(&client.fetch(request).await?.bytes)?;
     let facts = vec![

@@ -77,6 +77,23 @@ pub fn repository(host: &str, repository: &str, revision: &str) -> String {
     build(&parts).unwrap_or_else(|| "pkg:generic/source".to_owned())
 }
 
+/// Returns the address of a Git repository as `host/path`. Accepts URLs and SSH's `user@host:path`.
+#[must_use]
+pub fn repository_name(address: &str) -> String {
+    let (scheme, rest) = address.split_once("://").unwrap_or(("", address));
+    let (authority, path) = rest.split_once('/').unwrap_or((rest, ""));
+    let host = authority.rsplit('@').next().unwrap_or(authority);
+
+    let host = match host.split_once(':') {
+        Some((host, owner)) if scheme.is_empty() && authority.contains('@') => {
+            format!("{host}/{owner}")
+        }
+        Some((host, _port)) if scheme.ends_with("ssh") => host.to_owned(),
+        Some(_) | None => host.to_owned(),
+    };
+    format!("{host}/{path}").trim_end_matches('/').trim_end_matches(".git").to_lowercase()
+}
+
 #[cfg(test)]
 mod tests {
     use super::{package, repository};
@@ -109,5 +126,17 @@ mod tests {
             assert_eq!(package(text).unwrap().1, name, "{text}");
         }
         assert_eq!(package("django"), None);
+    }
+
+    #[test]
+    fn all_addresses_of_a_repository_have_one_name() {
+        for address in [
+            "github.com/acme/pack",
+            "https://github.com/Acme/pack.git",
+            "git@github.com:acme/pack.git",
+            "ssh://git@github.com:22/acme/pack/",
+        ] {
+            assert_eq!(super::repository_name(address), "github.com/acme/pack", "{address}");
+        }
     }
 }

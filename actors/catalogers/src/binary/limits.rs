@@ -47,6 +47,9 @@ pub(super) const GO_MODULE_FUNCTIONS_MAX: usize = 20_000;
 /// Decompressed size of a cargo-auditable dependency list. cargo-auditable uses the same limit.
 pub(super) const AUDIT_JSON_BYTES_MAX: usize = 8 << 20;
 
+/// Bytes before an ELF section table that are searched for section names, which take about 400.
+pub(super) const SECTION_NAMES_BYTES: u64 = 2 << 10;
+
 /// Crates per dependency list.
 pub(super) const AUDIT_CRATES_MAX: usize = 20_000;
 

@@ -8,7 +8,9 @@
 
 use super::elf::Elf;
 use super::golang::{self, BuildInfo, Form, Inline};
-use super::limits::{AUDIT_JSON_BYTES_MAX, GO_INFO_BYTES_MAX, LOOK_AHEAD_BYTES};
+use super::limits::{
+    AUDIT_JSON_BYTES_MAX, GO_INFO_BYTES_MAX, LOOK_AHEAD_BYTES, SECTION_NAMES_BYTES,
+};
 use super::memory::Memory;
 use super::names::Names;
 use super::notes;
@@ -134,6 +136,12 @@ pub(super) struct Scan {
     /// The target platform.
     platform: Option<String>,
     section_table: Option<RangeCapture>,
+    /// The bytes before the section table, where linkers put the section names.
+    section_names: Option<RangeCapture>,
+    /// True if the headers show a GraalVM native executable.
+    is_native_image: bool,
+    /// True if the headers show a dependency list that is over the limit.
+    is_audit_too_large: bool,
     audit_section: Option<RangeCapture>,
     /// ELF note segments.
     notes: Vec<RangeCapture>,
@@ -180,6 +188,11 @@ impl Scan {
             pointed: memory.map(|memory| Box::new(LegacyToolchain::new(memory))),
             functions: order.map(|order| Box::new(Functions::new(order))),
             platform: platform(format, head),
+            section_names: section_table.as_ref().map(|table| {
+                RangeCapture::new(table.start.saturating_sub(SECTION_NAMES_BYTES)..table.start)
+            }),
+            is_native_image: !is_elf && has_any(head, &[b"__svm_heap\0", b".svm_hea"]),
+            is_audit_too_large: audit_section.as_ref().is_some_and(|range| !fits(range)),
             section_table: section_table.map(RangeCapture::new),
             audit_section: audit_section.filter(fits).map(RangeCapture::new),
             notes: notes.into_iter().map(RangeCapture::new).collect(),
@@ -197,8 +210,8 @@ impl Scan {
     }
 
     pub(super) fn feed(&mut self, chunk: &[u8]) {
-        let sections = [&mut self.section_table, &mut self.audit_section].into_iter().flatten();
-        for capture in sections.chain(&mut self.notes) {
+        let sections = [&mut self.section_table, &mut self.section_names, &mut self.audit_section];
+        for capture in sections.into_iter().flatten().chain(&mut self.notes) {
             capture.offer(self.position, chunk);
         }
         if let Some(pointed) = &mut self.pointed {
@@ -312,8 +325,18 @@ impl Scan {
             found.packages.extend(rust::packages(&json, &mut problems));
         }
         found.packages.extend(self.note_package(&mut problems));
+        if self.is_native_image || self.has_section(b"\0.svm_heap\0") {
+            let what = "the Java libraries in a GraalVM native executable are unknown; attach or scan \
+                 an SBOM made by the project's build tool";
+            problems.degraded("native_image_not_read", what);
+        }
         found.problems = problems.finish();
         found
+    }
+
+    /// Returns true if an ELF file has a section with this name, given between NUL bytes.
+    fn has_section(&self, name: &[u8]) -> bool {
+        self.section_names.as_ref().is_some_and(|names| has_any(&names.bytes, &[name]))
     }
 
     /// Returns the package from the package note, if any.
@@ -361,6 +384,10 @@ impl Scan {
     }
 
     fn audit_json(&mut self, problems: &mut FileProblems) -> Option<Vec<u8>> {
+        if self.is_audit_too_large {
+            let what = "cargo-auditable dependency list is too large (limit: 8 MiB)";
+            problems.degraded("rust_audit_malformed", what);
+        }
         if let Some(section) = self.audit_section.take() {
             let json = section.complete().ok_or("cargo-auditable dependency list is truncated");
             return match json.and_then(|bytes| rust::inflate(&bytes)) {
@@ -388,7 +415,10 @@ impl Scan {
             .audit
             .active
             .map(|_| "cargo-auditable dependency list is truncated")
-            .or(self.audit.error);
+            .or(self.audit.error)
+            .or((!self.audit.searching && self.has_section(b"\0.dep-v0\0")).then_some(
+                "cargo-auditable dependency list was not found (limit: 200000 possible starts)",
+            ));
         if let Some(reason) = error {
             problems.degraded("rust_audit_malformed", reason);
         } else if !candidates.is_empty() {
@@ -435,6 +465,10 @@ impl Go {
             self.list = None;
         }
     }
+}
+
+fn has_any(bytes: &[u8], marks: &[&[u8]]) -> bool {
+    marks.iter().any(|mark| memmem::find(bytes, mark).is_some())
 }
 
 /// Returns true if the binary has Go's build ID note (name `Go`, type 4), which Go's linker writes

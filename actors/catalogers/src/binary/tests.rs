@@ -544,3 +544,20 @@ fn package_notes_are_found_through_the_program_headers() {
         }
     }
 }
+
+#[test]
+fn a_graalvm_native_executable_is_a_gap() {
+    let gaps = |section: &str, chunk: usize| -> Vec<String> {
+        let mut program = Program::new(true, false);
+        program.section(&filler(50_000));
+        program.section(format!("\0.text\0{section}\0.shstrtab\0").as_bytes());
+
+        let problems = scan(&program.finish(), chunk).problems;
+        problems.into_iter().filter(|it| it.is_gap()).map(|it| it.code).collect()
+    };
+
+    for chunk in [7, 1 << 20] {
+        assert_eq!(gaps(".svm_heap", chunk), ["native_image_not_read"]);
+        assert_eq!(gaps(".rodata", chunk), [""; 0]);
+    }
+}

@@ -29,7 +29,8 @@ pub(super) fn itself(
     let same_version = |stated: &Coordinates| Some(stated.version.as_str()) == version;
     let by = |test: &dyn Fn(&Coordinates) -> bool| coordinates.iter().position(test);
     // Artifact names can end in numbers: `hive-shims-0.23` in `hive-shims-0.23-2.3.9.jar`.
-    if let Some(index) = by(&|stated| file.is_of(&stated.artifact, &stated.version)) {
+    if let Some(index) = by(&|stated| file.is_of(&stated.group, &stated.artifact, &stated.version))
+    {
         return ArchiveIdentity::Stated(index);
     }
     if let Some(index) = by(&|stated| same_name(stated) && same_version(stated)) {

@@ -58,6 +58,8 @@ pub(super) struct Manifest {
     pub(super) implementation_title: String,
     /// `Bundle-SymbolicName`, with its directives.
     pub(super) symbolic_name: String,
+    /// `Weave-Classes`: the classes that a module of a monitoring agent instruments.
+    pub(super) woven_classes: String,
 }
 
 /// Parses the main section (JAR File Specification, "Manifest Specification"): name-value pairs. A
@@ -98,6 +100,7 @@ impl Manifest {
             ("Implementation-Vendor-Id", &mut self.vendor_id),
             ("Implementation-Title", &mut self.implementation_title),
             ("Bundle-SymbolicName", &mut self.symbolic_name),
+            ("Weave-Classes", &mut self.woven_classes),
         ];
         for (known, slot) in slots {
             if name.eq_ignore_ascii_case(known) {
@@ -105,6 +108,11 @@ impl Manifest {
                 return;
             }
         }
+    }
+
+    /// Returns `Bundle-SymbolicName` without its directives.
+    pub(super) fn bundle(&self) -> &str {
+        self.symbolic_name.split(';').next().unwrap_or_default().trim()
     }
 
     /// Returns the first valid version attribute.

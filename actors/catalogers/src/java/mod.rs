@@ -7,6 +7,7 @@
 //!   *shaded*: each is a package, and the one that matches the file name is the archive itself.
 //! - Otherwise the artifact comes from the file name, the version from the file name or the
 //!   manifest, and the group from the evidence in `origin`. The group may remain unknown.
+//!   `renamed` first corrects a file name that the content contradicts.
 //! - If a Maven repository contains the archive or a link to it, the squash uses the coordinates
 //!   from that path ([`repository`]).
 //!
@@ -17,6 +18,7 @@
 //! Locations of nested archives are absolute and joined with `!` (`/app/a.war!WEB-INF/lib/b.jar`).
 //! The captured file's own packages have no location.
 
+mod bundled;
 pub(super) mod gradle;
 mod identity;
 mod limits;
@@ -24,6 +26,7 @@ mod metadata;
 mod names;
 mod origin;
 pub mod pom;
+mod renamed;
 pub mod repository;
 pub(super) mod sbt;
 pub(super) mod skim;
@@ -44,6 +47,7 @@ use self::skim::{Contents, Keep};
 use self::zip::{Archive, Member, ZipError};
 use super::octets::{FileProblems, cut};
 use super::{CatalogResult, Cataloger, CatalogerInput, Containment, Reads, Want, text};
+use kedge_artifact::java::CLASSES_NOT_IDENTIFIED;
 use kedge_artifact::package::{Location, Package};
 use kedge_artifact::problem::{Problem, ProblemSeverity};
 use std::borrow::Cow;
@@ -53,7 +57,7 @@ pub(super) const CATALOGER: Cataloger = Cataloger {
     name: "java",
     about: "Java archives, including nested ones: jar, war, ear",
     reads: Reads::Installed,
-    version: 4,
+    version: 5,
     endings: &[".jar", ".war", ".ear", ".par", ".sar", ".nar", ".jpi", ".hpi", ".kar", ".lpkg"],
     wants,
     catalog,
@@ -74,6 +78,7 @@ fn wants(path: &str, _mode: u32, size: u64) -> Want {
 fn keep(name: &[u8]) -> Keep {
     let of_maven = memchr::memmem::find(name, b"META-INF/maven/").is_some();
     if name.eq_ignore_ascii_case(b"META-INF/MANIFEST.MF")
+        || bundled::is_version_file(name)
         || of_maven && (name.ends_with(b"/pom.properties") || name.ends_with(b"/pom.xml"))
     {
         return Keep::Content(MANIFEST_BYTES_MAX + 1);
@@ -119,6 +124,7 @@ struct RelevantMembers<'a> {
     /// The `pom.xml` files under `META-INF/maven`.
     poms: Vec<Member<'a>>,
     nested: Vec<Member<'a>>,
+    version_files: Vec<Member<'a>>,
     signs: MemberEvidence<'a>,
 }
 
@@ -152,6 +158,7 @@ impl Walk {
         let coordinates = self.coordinates(&archive, &interesting, place);
         let manifest = manifest.unwrap_or_default();
         let itself = self.identify(place, depth, coordinates, &manifest, &interesting.signs);
+        self.add_bundled(&archive, &interesting, (place, depth), itself.first);
         let itself = self.record_nesting(outer, itself);
         if !interesting.nested.is_empty() && depth == NESTING_MAX {
             self.degraded(
@@ -163,6 +170,37 @@ impl Walk {
         }
         for member in &interesting.nested {
             self.nested(&archive, member, place, depth, itself);
+        }
+    }
+
+    /// Adds the libraries that the archive contains without metadata. Its packages start at `first`.
+    fn add_bundled(
+        &mut self,
+        archive: &Archive<'_>,
+        members: &RelevantMembers<'_>,
+        (place, depth): (&str, usize),
+        first: usize,
+    ) {
+        for member in &members.version_files {
+            let content =
+                self.content(archive, member, place, bundled::VERSION_FILE_BYTES_MAX, true);
+            let library =
+                content.and_then(|it| bundled::library(member.name, &it, &self.packages[first..]));
+            let library = library.filter(|_| self.packages.len() < PACKAGES_MAX);
+            self.packages
+                .extend(library.map(|it| Package { locations: locations(place, depth), ..it }));
+        }
+
+        let packages = &self.packages[first..];
+        if packages.len() < 2 {
+            return;
+        }
+
+        let names = bundled::unidentified(members.signs.classes(), packages);
+        if !names.is_empty() {
+            let what =
+                format!("the archive has classes of unknown libraries: {}", names.join(", "));
+            self.problems.push(Problem::info(CLASSES_NOT_IDENTIFIED, place, what));
         }
     }
 
@@ -336,12 +374,16 @@ impl Walk {
         manifest: &Manifest,
         signs: &MemberEvidence<'_>,
     ) -> ArchivePackages {
-        let file = names::parse(place);
-        let own = itself(&file, &coordinates, manifest);
-        let locations = match depth {
-            0 => Vec::new(),
-            _ => vec![Location { path: place.to_owned(), layer: None }],
-        };
+        let mut file = names::parse(place);
+        let mut own = itself(&file, &coordinates, manifest);
+        let mut classes = String::new();
+        if !matches!(own, ArchiveIdentity::Stated(_)) {
+            classes = signs.package_of_classes();
+            file = renamed::original(file, manifest, &classes);
+            own = itself(&file, &coordinates, manifest);
+        }
+
+        let locations = locations(place, depth);
         let mut packages = Vec::new();
         for (index, stated) in coordinates.iter().enumerate() {
             let Coordinates { group, artifact, version, licenses } = stated;
@@ -355,12 +397,12 @@ impl Walk {
         match own {
             ArchiveIdentity::Stated(index) => itself = Some(index),
             ArchiveIdentity::Named(version) => {
-                let origin = signs.origin(&file, manifest);
+                let origin = signs.origin(&file, manifest, classes);
                 packages.insert(0, named((&file, &version), origin, manifest, &locations));
                 itself = Some(0);
             }
             ArchiveIdentity::Unknown if packages.is_empty() => {
-                let origin = signs.origin(&file, manifest);
+                let origin = signs.origin(&file, manifest, classes);
                 if origin.classes.is_empty() {
                     let what = "no version in pom.properties, the file name or the manifest";
                     self.problems.push(Problem::info(VERSION_UNKNOWN, place, what));
@@ -396,6 +438,14 @@ impl Walk {
     }
 }
 
+/// Returns the location of a nested archive. The squash locates the captured file itself.
+fn locations(place: &str, depth: usize) -> Vec<Location> {
+    match depth {
+        0 => Vec::new(),
+        _ => vec![Location { path: place.to_owned(), layer: None }],
+    }
+}
+
 /// The packages of one archive, starting at index `first`. One of them may be the archive itself.
 struct ArchivePackages {
     first: usize,
@@ -416,6 +466,8 @@ impl<'a> RelevantMembers<'a> {
             && memchr::memmem::find(name, b"META-INF/maven/").is_some()
         {
             self.poms.push(member);
+        } else if bundled::is_version_file(name) {
+            self.version_files.push(member);
         } else if names::is_archive(name) {
             self.nested.push(member);
         } else {

@@ -39,6 +39,9 @@ const VERSION_WORDS: [&str; 27] = [
     "debian",
 ];
 
+/// Prefixes that Bazel's `rules_jvm_external` adds to the archives that it rewrites.
+const BAZEL_PREFIXES: [&str; 3] = ["processed_", "stamped_", "header_"];
+
 /// A parsed file name.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct FileName {
@@ -46,14 +49,29 @@ pub(super) struct FileName {
     pub(super) artifact: String,
     /// `2.20.0`.
     pub(super) version: Option<String>,
+    /// The group, if a build tool has put it into the name.
+    pub(super) group: Option<String>,
     /// The name without its extension.
     stem: String,
 }
 
 impl FileName {
-    /// Returns true if this is Maven's file name for the artifact and version.
-    pub(super) fn is_of(&self, artifact: &str, version: &str) -> bool {
-        let rest = self.stem.strip_prefix(artifact).and_then(|rest| rest.strip_prefix('-'));
+    /// Returns the name of an archive whose content states its artifact.
+    pub(super) fn of_content(group: Option<&str>, artifact: &str) -> Self {
+        let group = group.map(str::to_owned);
+        Self { artifact: artifact.to_owned(), version: None, group, stem: artifact.to_owned() }
+    }
+
+    /// Returns true if this is the file name for the coordinates, with or without the group.
+    pub(super) fn is_of(&self, group: &str, artifact: &str, version: &str) -> bool {
+        let after_group =
+            self.stem.strip_prefix(group).and_then(|it| it.strip_prefix(['.', '_', '-']));
+        let mut stems = [Some(self.stem.as_str()), after_group].into_iter().flatten();
+        stems.any(|stem| Self::starts_with(stem, artifact, version))
+    }
+
+    fn starts_with(stem: &str, artifact: &str, version: &str) -> bool {
+        let rest = stem.strip_prefix(artifact).and_then(|rest| rest.strip_prefix('-'));
         let rest = rest.and_then(|rest| rest.strip_prefix(version));
         rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('-'))
     }
@@ -70,6 +88,7 @@ pub(super) fn is_archive(path: &[u8]) -> bool {
 pub(super) fn parse(path: &str) -> FileName {
     let name = path.rsplit(['/', '!']).next().unwrap_or(path);
     let stem = name.rsplit_once('.').map_or(name, |(stem, _)| stem);
+    let stem = BAZEL_PREFIXES.iter().find_map(|it| stem.strip_prefix(it)).unwrap_or(stem);
     let tokens: Vec<&str> = stem.split('-').collect();
     let digit = |index: &usize| tokens[*index].starts_with(|c: char| c.is_ascii_digit());
     let dotted = |index: &usize| digit(index) && tokens[*index].contains('.');
@@ -85,6 +104,7 @@ pub(super) fn parse(path: &str) -> FileName {
     FileName {
         artifact: tokens[..start].join("-"),
         version: Some(tokens[start..end].join("-")),
+        group: None,
         stem: stem.to_owned(),
     }
 }
@@ -102,7 +122,7 @@ fn version_end(tokens: &[&str], start: usize) -> usize {
 /// Parses the OSGi form, `org.eclipse.osgi_3.18.0.v2022`. At least three numbers are required,
 /// because `kafka_2.13` is an artifact name.
 fn osgi(stem: &str) -> FileName {
-    let whole = FileName { artifact: stem.to_owned(), version: None, stem: stem.to_owned() };
+    let whole = FileName::of_content(None, stem);
     let Some((artifact, version)) = stem.rsplit_once('_') else { return whole };
     let numbers = version.split('.').take(3);
     let numeric = |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());

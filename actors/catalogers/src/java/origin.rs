@@ -21,6 +21,7 @@
 use super::limits::{CLASS_PACKAGE_DEPTH_MAX, NAME_BYTES_MAX};
 use super::metadata::Manifest;
 use super::names::FileName;
+use super::renamed::is_below;
 use std::cmp::Reverse;
 use std::collections::HashMap;
 
@@ -61,7 +62,7 @@ const ORGANIZATIONS: [&str; 7] = [
 /// Projects whose archives have no Maven metadata and no group: the package of most classes, the
 /// artifact prefix, and the group. The longest matching package wins. The entries for Spark 3.5.1
 /// are verified against Maven Central's checksums in `testdata/java/spark-3.5.1.tsv`.
-const PROJECTS: [(&str, &str, &str); 46] = [
+const PROJECTS: [(&str, &str, &str); 49] = [
     ("com.facebook.fb303", "libfb303", "org.apache.thrift"),
     ("com.google.crypto.tink", "tink", "com.google.crypto.tink"),
     ("com.google.gson", "gson", "com.google.code.gson"),
@@ -87,7 +88,9 @@ const PROJECTS: [(&str, &str, &str); 46] = [
     ("org.apache.thrift", "libthrift", "org.apache.thrift"),
     ("org.apache.tools.ant", "ant", "org.apache.ant"),
     ("org.apache.velocity", "velocity", "org.apache.velocity"),
+    ("org.apache.xerces", "xercesImpl", "xerces"),
     ("org.apache.xml.serializer", "serializer", "xalan"),
+    ("org.bouncycastle", "bc", "org.bouncycastle"),
     ("org.bson", "bson", "org.mongodb"),
     ("org.codehaus.jackson", "jackson-", "org.codehaus.jackson"),
     ("org.h2", "h2", "com.h2database"),
@@ -95,6 +98,7 @@ const PROJECTS: [(&str, &str, &str); 46] = [
     ("org.jdom", "jdom", "org.jdom"),
     ("org.netlib", "arpack_combined_all", "net.sourceforge.f2j"),
     ("org.objenesis", "objenesis", "org.objenesis"),
+    ("org.postgresql", "postgresql", "org.postgresql"),
     ("org.roaringbitmap", "", "org.roaringbitmap"),
     ("org.rocksdb", "rocksdbjni", "org.rocksdb"),
     ("org.springframework", "spring-", "org.springframework"),
@@ -131,16 +135,25 @@ impl<'a> MemberEvidence<'a> {
         }
     }
 
+    /// Returns the class directories, each with a number of classes.
+    pub(super) fn classes(&self) -> &[(&'a [u8], usize)] {
+        &self.classes
+    }
+
     /// Infers the origin from the most reliable evidence available.
-    pub(super) fn origin(&self, file: &FileName, manifest: &Manifest) -> Origin {
+    pub(super) fn origin(
+        &self,
+        file: &FileName,
+        manifest: &Manifest,
+        mut classes: String,
+    ) -> Origin {
         if let Some(group) = self.maven_group(&file.artifact) {
             return Origin { group: Some(group.to_owned()), ..Origin::default() };
         }
         let tomcat = of_tomcat(manifest, file);
-        let group = tomcat.map(|(group, _)| group);
+        let group = file.group.as_deref().or(tomcat.map(|(group, _)| group));
         let group =
             group.or_else(|| of_vendor(manifest, file)).or_else(|| of_bundle(manifest, file));
-        let mut classes = self.package_of_classes();
         if classes.is_empty() {
             classes.push_str(group.unwrap_or_default());
         }
@@ -161,7 +174,7 @@ impl<'a> MemberEvidence<'a> {
 
     /// Returns the longest package that contains at least half of the classes, including
     /// subpackages. Empty if there is none.
-    fn package_of_classes(&self) -> String {
+    pub(super) fn package_of_classes(&self) -> String {
         let total: usize = self.classes.iter().map(|(_, count)| count).sum();
         let mut inside = self.classes.clone();
         let mut package = String::new();
@@ -222,7 +235,7 @@ fn of_vendor<'m>(manifest: &'m Manifest, file: &FileName) -> Option<&'m str> {
 /// Returns the group from `Bundle-SymbolicName`. `org.xerial.snappy.snappy-java` must be a group
 /// and an artifact, because Java packages have no hyphens. `com.google.gson` is ambiguous.
 fn of_bundle<'m>(manifest: &'m Manifest, file: &FileName) -> Option<&'m str> {
-    let name = manifest.symbolic_name.split(';').next()?.trim();
+    let name = manifest.bundle();
     // The symbolic name of `scala-xml_2.12` ends in `scala-xml`.
     let plain = file.artifact.split('_').next()?;
     let group = [file.artifact.as_str(), plain]
@@ -234,16 +247,21 @@ fn of_bundle<'m>(manifest: &'m Manifest, file: &FileName) -> Option<&'m str> {
 
 /// Returns the group of the known project that these classes belong to.
 pub(super) fn of_project(classes: &str, artifact: &str) -> Option<&'static str> {
-    let below = |package: &str| {
-        classes.strip_prefix(package).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
-    };
-    let fitting =
-        PROJECTS.iter().filter(|(package, start, _)| below(package) && artifact.starts_with(start));
+    let of_classes = PROJECTS.iter().filter(|(package, ..)| is_below(classes, package));
+    let fitting = of_classes.filter(|(_, start, _)| artifact.starts_with(start));
     fitting.max_by_key(|(package, ..)| package.len()).map(|(.., group)| *group)
 }
 
+/// Returns the artifact of a known project that publishes these classes in only one archive.
+pub(super) fn only_artifact(classes: &str) -> Option<&'static str> {
+    const ARTIFACTS: [&str; 7] =
+        ["gson", "h2", "ivy", "libthrift", "lz4-java", "postgresql", "xercesImpl"];
+    let mut projects = PROJECTS.iter().filter(|(package, ..)| is_below(classes, package));
+    projects.find(|(_, start, _)| ARTIFACTS.contains(start)).map(|(_, artifact, _)| *artifact)
+}
+
 /// Returns true for a valid Maven identifier.
-fn is_group(text: &str) -> bool {
+pub(super) fn is_group(text: &str) -> bool {
     let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
     !text.is_empty() && text.len() <= NAME_BYTES_MAX && text.bytes().all(plain)
 }

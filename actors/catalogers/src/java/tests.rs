@@ -341,9 +341,9 @@ fn archives_of_tomcat_get_their_maven_names() {
 #[test]
 fn an_archive_with_classes_and_no_version_is_a_package() {
     let jar = Jar::default().stored("org/apache/xerces/A.class", b"").end();
-    let found = check("lib/xercesImpl.jar", &jar, &["xercesImpl "]);
-    assert_eq!(found.packages[0].purl, "pkg:maven/xercesImpl");
-    assert_eq!(origin(&found), (None, "org.apache.xerces"));
+    let found = check("lib/xercesImpl.jar", &jar, &["xerces:xercesImpl "]);
+    assert_eq!(found.packages[0].purl, "pkg:maven/xerces/xercesImpl");
+    assert_eq!(origin(&found), (Some("xerces"), "org.apache.xerces"));
 }
 
 #[test]
@@ -587,4 +587,80 @@ fn archives_cut_or_damaged_anywhere_never_panic() {
             assert!(read("outer-2.0.jar", &damaged).packages.len() <= 4);
         }
     }
+}
+
+fn with_classes(jar: Jar, directory: &str, count: usize) -> Jar {
+    (0..count).fold(jar, |jar, index| jar.stored(&format!("{directory}/C{index}.class"), b""))
+}
+
+#[test]
+fn names_that_build_tools_give_an_archive_keep_its_coordinates() {
+    for (group, artifact, version, classes) in [
+        ("org.apache.kafka", "kafka-clients", "3.2.2", "org/apache/kafka/clients"),
+        ("org.apache.kafka", "kafka_2.13", "3.2.2", "org/apache/kafka/server"),
+        ("org.postgresql", "postgresql", "42.3.1", "org/postgresql"),
+        ("com.h2database", "h2", "2.0.206", "org/h2"),
+        ("org.springframework", "spring-core", "5.3.17", "org/springframework/core"),
+    ] {
+        let jar = with_classes(Jar::default(), classes, 2).end();
+        let mut names = vec![artifact.to_owned(), format!("processed_{artifact}")];
+        names.extend([".", "_", "-"].map(|mark| format!("{group}{mark}{artifact}")));
+
+        for name in names {
+            let found = read(&format!("lib/{name}-{version}.jar"), &jar);
+            assert_eq!(listed(&found), [format!("{group}:{artifact} {version}")], "{name}");
+        }
+    }
+}
+
+#[test]
+fn an_artifact_may_be_named_after_its_java_package() {
+    let jar = with_classes(Jar::default(), "org/eclipse/jgit/api", 2).end();
+
+    assert_eq!(listed(&read("org.eclipse.jgit-6.1.jar", &jar)), ["org.eclipse.jgit 6.1"]);
+    let bundle = Jar::default().manifest("Bundle-SymbolicName: org.freemarker.freemarker").end();
+    let found = read("org.freemarker.freemarker-2.3.jar", &bundle);
+    assert_eq!(listed(&found), ["org.freemarker:freemarker 2.3"]);
+
+    let found = read("org.eclipse.jgit.org.eclipse.jgit-6.1.jar", &jar);
+    assert_eq!(listed(&found), ["org.eclipse.jgit:org.eclipse.jgit 6.1"]);
+}
+
+#[test]
+fn the_content_names_an_archive_with_an_arbitrary_file_name() {
+    let manifest = "Implementation-Title: spring-beans\r\nImplementation-Version: 5.3.17";
+    let jar = with_classes(Jar::default().manifest(manifest), "org/springframework/beans", 2).end();
+
+    for name in ["lib.jar", "0a1b2c.jar", "spring.jar", "dependency-1.0.jar"] {
+        assert_eq!(
+            listed(&read(name, &jar)),
+            ["org.springframework:spring-beans 5.3.17"],
+            "{name}"
+        );
+    }
+}
+
+#[test]
+fn a_module_of_an_agent_is_not_the_library_that_it_instruments() {
+    let manifest = "Implementation-Title: com.acme.weave.netty-3.4\r\nImplementation-Version: 1.0\r\n\
+        Weave-Classes: org/jboss/netty/Channel";
+    let jar = with_classes(Jar::default().manifest(manifest), "org/jboss/netty", 2).end();
+
+    assert_eq!(listed(&read("netty-3.4-1.0.jar", &jar)), ["com.acme.weave.netty-3.4 1.0"]);
+}
+
+#[test]
+fn shaded_libraries_without_metadata_are_listed_or_named() {
+    let jar = Jar::default().pom("com.acme", "shop", "1.0").pom("org.yaml", "snakeyaml", "1.30");
+    let jar = jar.stored("kafka/kafka-version.properties", b"commitId=e23c59d0\nversion=3.3.1\n");
+    let directories = ["org/yaml/snakeyaml", "org/apache/kafka/common", "org/dom4j/io"];
+    let jar = directories.iter().fold(jar, |jar, directory| with_classes(jar, directory, 30));
+
+    let found = read("shop-1.0.jar", &jar.end());
+
+    let expected =
+        ["com.acme:shop 1.0", "org.yaml:snakeyaml 1.30", "org.apache.kafka:kafka-clients 3.3.1"];
+    assert_eq!(listed(&found), expected);
+    let messages: Vec<&str> = found.problems.iter().map(|it| it.message.as_str()).collect();
+    assert_eq!(messages, ["the archive has classes of unknown libraries: org.dom4j"]);
 }

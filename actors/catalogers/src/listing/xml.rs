@@ -68,18 +68,10 @@ pub(crate) fn lenient_document(bytes: &[u8]) -> Result<Element, String> {
 }
 
 fn decode(bytes: &[u8]) -> Cow<'_, str> {
-    let utf16 = |rest: &[u8], unit: fn([u8; 2]) -> u16| {
-        let units: Vec<u16> = rest.as_chunks().0.iter().copied().map(unit).collect();
-        Cow::Owned(String::from_utf16_lossy(&units))
-    };
-    match bytes {
-        [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes),
-        [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes),
-        [0xef, 0xbb, 0xbf, rest @ ..] => String::from_utf8_lossy(rest),
-        _ => match std::str::from_utf8(bytes) {
-            Ok(text) => Cow::Borrowed(text),
-            Err(_) => bytes.iter().copied().map(char::from).collect(),
-        },
+    let has_mark = matches!(bytes, [0xef | 0xfe | 0xff, ..]);
+    match has_mark || std::str::from_utf8(bytes).is_ok() {
+        true => kedge_artifact::encoding::to_text(bytes),
+        false => bytes.iter().copied().map(char::from).collect(),
     }
 }
 

@@ -19,7 +19,7 @@ use crate::development::{DirectDependency, Purpose};
 use crate::limits::MANIFEST_BYTES_MAX;
 use crate::listing::json;
 use crate::{CatalogResult, Cataloger, CatalogerInput, Need, Reads, Want};
-use crate::{text, workspace};
+use crate::{evidence, text, workspace};
 use kedge_artifact::package::{Package, PackageDetails, PackageKind};
 use kedge_artifact::problem::Problem;
 use kedge_artifact::provenance::Provenance;
@@ -31,7 +31,7 @@ pub(crate) const CATALOGER: Cataloger = Cataloger {
     name: "node",
     about: "installed Node modules: package.json",
     reads: Reads::Installed,
-    version: 6,
+    version: 7,
     endings: &["package.json"],
     wants,
     catalog,
@@ -46,11 +46,14 @@ fn wants(path: &str, _mode: u32, _size: u64) -> Want {
 }
 
 fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
-    let content = String::from_utf8_lossy(file.bytes);
-    let content = content.trim_start_matches('\u{feff}');
+    if is_sample(file.path) {
+        return CatalogResult::default();
+    }
+
+    let content = json::text(file.bytes);
     // Values stay unparsed, because most are never used. For a duplicate key the last value wins,
     // as in JavaScript.
-    match serde_json::from_str::<HashMap<String, &RawValue>>(content) {
+    match serde_json::from_str::<HashMap<String, &RawValue>>(&content) {
         Ok(fields) => {
             let manifest = Manifest(fields);
             let is_project = !file.path.contains("node_modules/");
@@ -77,6 +80,14 @@ fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
             ..CatalogResult::default()
         },
     }
+}
+
+/// Returns true for a manifest among the tests or examples of an installed module. npm installs only
+/// directly below `node_modules`. Other manifests inside a module describe bundled code.
+fn is_sample(path: &str) -> bool {
+    let Some((_, inside)) = path.rsplit_once("node_modules/") else { return false };
+    let name_parts = if inside.starts_with('@') { 2 } else { 1 };
+    inside.splitn(name_parts + 1, '/').nth(name_parts).is_some_and(evidence::is_for_development)
 }
 
 fn is_installed_module(path: &str) -> bool {

@@ -3,6 +3,7 @@
 //! Source: pip's documentation, "Referring to other requirements files" and "Constraints Files". A path
 //! is relative to the file that contains it. A constraint selects a version and installs nothing.
 
+use super::handwritten;
 use super::names::{pinned_requirement, requirement_name};
 use super::requirements::{has_own_name, logical_lines, requirement};
 use crate::development::is_development_file_name;
@@ -112,7 +113,24 @@ impl Files<'_> {
                 None => requirement(&mut listing, line, development),
             }
         }
-        listing.finish()
+        let mut found = listing.finish();
+        let is_listed = |name: &str| self.lists(index, name);
+        found.problems.extend(handwritten::remark(
+            self.files[index].path,
+            &found.packages,
+            is_listed,
+        ));
+        found
+    }
+
+    /// Returns true if a file in the directory of file `index` lists the distribution.
+    fn lists(&self, index: usize, name: &str) -> bool {
+        let directory = |path: &str| path[..path.len() - file_name(path).len()].to_owned();
+        let own = directory(self.files[index].path);
+
+        let neighbors = self.files.iter().zip(&self.lines).filter(|it| directory(it.0.path) == own);
+        let mut names = neighbors.flat_map(|it| it.1).filter_map(|line| requirement_name(line));
+        names.any(|listed| listed == name)
     }
 }
 

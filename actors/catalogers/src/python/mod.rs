@@ -14,6 +14,7 @@
 pub(super) mod direct_url;
 pub(super) mod egg;
 mod groups;
+pub(super) mod handwritten;
 pub(super) mod includes;
 pub(super) mod lock;
 mod names;

@@ -9,13 +9,12 @@ use crate::listing::{Listing, json, limits::TEXT_BYTES_MAX};
 use crate::places::{file_name, without_user};
 use crate::{CatalogResult, Cataloger, CatalogerInput, Reads, Want};
 use kedge_artifact::package::{Package, PackageKind};
-use std::borrow::Cow;
 
 pub(crate) const CATALOGER: Cataloger = Cataloger {
     name: "python-requirements",
     about: "Python distributions pinned for pip: requirements*.txt, requirements*.lock, requirements/*.txt",
     reads: Reads::Declared,
-    version: 3,
+    version: 4,
     endings: &[".txt", ".lock", ".pip", ".frozen"],
     wants,
     catalog,
@@ -48,7 +47,7 @@ fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
 /// Returns the lines without comments. A line that ends in a backslash is joined with the next
 /// line. As in pip, a comment-only line is never continued.
 pub(super) fn logical_lines(bytes: &[u8]) -> Vec<String> {
-    let content = decoded(bytes);
+    let content = json::text(bytes);
     if content.starts_with("dependencies:") {
         return Vec::new();
     }
@@ -63,18 +62,6 @@ pub(super) fn logical_lines(bytes: &[u8]) -> Vec<String> {
         }
     }
     lines
-}
-
-fn decoded(bytes: &[u8]) -> Cow<'_, str> {
-    let wide = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {
-        let units: Vec<u16> = bytes.chunks_exact(2).map(|pair| unit([pair[0], pair[1]])).collect();
-        Cow::Owned(String::from_utf16_lossy(&units))
-    };
-    match bytes {
-        [0xff, 0xfe, rest @ ..] => wide(rest, u16::from_le_bytes),
-        [0xfe, 0xff, rest @ ..] => wide(rest, u16::from_be_bytes),
-        _ => json::text(bytes),
-    }
 }
 
 /// Adds the package that a line pins, or counts it as unversioned.
@@ -141,7 +128,10 @@ mod tests {
                 "pkg:pypi/other@2.0",
             ]
         );
-        assert_eq!(codes(&found), ["include_not_read", "version_not_exact"]);
+        assert_eq!(
+            codes(&found),
+            ["include_not_read", "version_not_exact", "requirements_incomplete"]
+        );
         assert!(
             found.problems[1].message.contains("no exact version: 6 ("),
             "{}",

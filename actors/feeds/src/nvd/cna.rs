@@ -4,12 +4,14 @@
 //! for each source (<https://csrc.nist.gov/schema/nvd/api/2.0/cve_affected_1.0.json>). NVD does not
 //! review this data, so anything ambiguous produces no row.
 
+mod packages;
 mod versions;
 
 use super::configuration::{self, Rows};
 use super::cpe::Cpe;
 use crate::json::{self, null_default};
 use crate::{limits, text};
+use kedge_artifact::advisory::Affected;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use std::collections::{BTreeMap, BTreeSet};
@@ -35,6 +37,8 @@ struct Product {
     collection_url: String,
     #[serde(default, deserialize_with = "null_default")]
     package_name: String,
+    #[serde(default, rename = "packageURL", deserialize_with = "null_default")]
+    package_url: String,
     #[serde(default, deserialize_with = "null_default")]
     cpes: Vec<String>,
     #[serde(default, deserialize_with = "null_default")]
@@ -77,14 +81,31 @@ pub(super) fn rows(affected: &RawValue, cna: &str) -> Rows {
     read(affected, cna).unwrap_or(Rows { rows: Vec::new(), skipped: 1 })
 }
 
-/// Returns `None` if the data is malformed or over a limit. The record keeps its ratings.
-fn read(affected: &RawValue, cna: &str) -> Option<Rows> {
+/// Returns the rows for the registry packages among the `affected` items from `cna`.
+pub(super) fn package_rows(affected: &RawValue, cna: &str) -> Vec<Affected> {
+    if !["\"packageURL\"", "\"collectionURL\""].iter().any(|key| affected.get().contains(key)) {
+        return Vec::new();
+    }
+
+    let products = products(affected, cna).unwrap_or_default();
+    let entry_count: usize = products.iter().map(|product| product.versions.len()).sum();
+    if entry_count > limits::CNA_VERSIONS { Vec::new() } else { packages::rows(&products) }
+}
+
+fn products(affected: &RawValue, cna: &str) -> Option<Vec<Product>> {
     let mut products: Vec<Product> = Vec::new();
     for contribution in json::part::<Vec<Contribution<'_>>>(affected).ok()? {
         if let Some(raw) = contribution.affected_data.filter(|_| contribution.source == cna) {
             products.extend(json::part::<Vec<Product>>(raw).ok()?);
         }
     }
+    Some(products)
+}
+
+/// Returns `None` if the data is malformed or over a limit. The record keeps its ratings.
+fn read(affected: &RawValue, cna: &str) -> Option<Rows> {
+    let products = products(affected, cna)?;
+
     // A product can be listed once for each release branch. Its entries are combined, because the
     // ranges of one branch limit the ranges of the others.
     let mut listed: BTreeMap<Name, Vec<&Product>> = BTreeMap::new();

@@ -148,10 +148,13 @@ fn advisory(driver: &str, cve: Cve<'_>, left_out: &mut usize) -> Result<Advisory
     if !text::is_cve(&cve.id) {
         return Err("invalid CVE ID".into());
     }
-    let rows = match cve.affected.filter(|_| cve.configurations.is_empty()) {
+    let mut rows = match cve.affected.filter(|_| cve.configurations.is_empty()) {
         Some(affected) => cna::rows(affected, &cve.source_identifier),
         None => configuration::rows(&cve.configurations)?,
     };
+    if let Some(affected) = cve.affected {
+        rows.rows.extend(cna::package_rows(affected, &cve.source_identifier));
+    }
     *left_out += rows.skipped;
     let english = |texts: &[Text]| {
         texts.iter().find(|text| text.lang.starts_with("en")).map(|text| text.value.clone())

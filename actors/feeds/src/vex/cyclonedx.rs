@@ -130,7 +130,8 @@ impl Links {
             #[serde(default, deserialize_with = "null_default")]
             components: Vec<Component>,
         }
-        let sbom = sbom.strip_prefix(b"\xef\xbb\xbf").unwrap_or(sbom);
+        let text = kedge_artifact::encoding::to_utf8(sbom);
+        let sbom = text.as_deref().unwrap_or(sbom);
         let Ok(sbom) = serde_json::from_slice::<Linked>(sbom) else { return Self::default() };
         let serial = sbom.serial_number.trim_start_matches("urn:uuid:");
         let names = by_reference(&sbom.components, &sbom.metadata).into_iter();

@@ -128,7 +128,8 @@ fn read_each(
     take: &mut StatementSink<'_>,
 ) -> Result<(), Error> {
     check_size(bytes, "size in bytes", limits::VEX_BYTES)?;
-    let bytes = bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes);
+    let text = kedge_artifact::encoding::to_utf8(bytes);
+    let bytes = text.as_deref().unwrap_or(bytes);
     let kind: Kind<'_> = serde_json::from_slice(bytes)?;
     let mut take = |statement| take(checked(statement)?);
     if kind.context.is_some_and(|context| context.get().contains("openvex")) {

@@ -167,3 +167,23 @@ fn only_the_cna_counts_and_only_without_configurations() {
         assert!(packages(json!({"affected": malformed})).is_empty(), "the record itself is kept");
     }
 }
+
+#[test]
+fn a_package_in_a_registry_gets_a_row_in_its_ecosystem() {
+    let named = |mut product: Value, fixed: &str| -> Vec<String> {
+        product["versions"] = json!([{"version": "0", "lessThan": fixed, "status": "affected"}]);
+        let describe =
+            |row: &Affected| format!("{} {} {}", row.scope.label(), row.package, line(row));
+        rows(&json!([product])).iter().map(describe).collect()
+    };
+
+    let by_purl = json!({"packageURL": "pkg:maven/org.acme/core"});
+    assert_eq!(named(by_purl, "1.2"), ["maven org.acme:core <1.2"]);
+
+    let by_registry = json!({"collectionURL": "https://pypi.example/", "packageName": "thrift"});
+    assert_eq!(named(by_registry.clone(), "0.24.0"), ["pypi thrift <0.24.0"]);
+    assert_eq!(named(by_registry, "1.2-and-later"), [""; 0]);
+
+    let private = json!({"packageURL": "pkg:npm/core?repository_url=npm.example"});
+    assert_eq!(named(private, "1.2.0"), [""; 0]);
+}

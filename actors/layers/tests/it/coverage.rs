@@ -1,6 +1,6 @@
 //! Every kind of evidence is read, covered by another file or reported.
 
-use crate::support::{deb, image, module, tar};
+use crate::support::{TarBytes, deb, image, module, tar};
 use kedge_artifact::image::Platform;
 use kedge_artifact::sbom::{Sbom, TargetKind};
 use kedge_catalogers::Selection;
@@ -17,6 +17,10 @@ fn analyze(info: &ImageInfo, files: Files<'_>) -> Sbom {
     for (path, text) in files {
         layer.file(path, text);
     }
+    analyze_layer(info, &layer)
+}
+
+fn analyze_layer(info: &ImageInfo, layer: &TarBytes) -> Sbom {
     let is_image = info.kind == TargetKind::Image;
     let catalogers = if is_image { Selection::installed() } else { Selection::directory() };
     let limits = Limits { catalogers, ..Limits::default() };
@@ -453,4 +457,104 @@ fn windows_is_a_gap_by_its_platform_or_its_files() {
         assert_eq!(gaps(&sbom), ["os_not_supported windows"]);
     }
     assert_eq!(gaps(&project(&files)), [format!("os_not_supported /{}", files[0].0)]);
+}
+
+fn remark<'a>(sbom: &'a Sbom, code: &str) -> &'a str {
+    sbom.problems.iter().find(|it| it.code == code).map_or("", |it| &it.message)
+}
+
+#[test]
+fn test_data_is_development_content_and_its_directories_are_named() {
+    let sbom = project(&[
+        ("tests/fixtures/requirements.txt", "old==1.0"),
+        ("examples/requirements.txt", "shown==1.0"),
+        ("node_modules/test/package.json", &module("test", "1.0.0")),
+        ("node_modules/test/examples/login/package.json", &module("sample", "1.0.0")),
+        ("node_modules/test/vendor/copy/package.json", &module("copy", "1.0.0")),
+        ("services/templates/package.json", r#"{"dependencies": {"ms": "^2"}}"#),
+    ]);
+
+    assert_eq!(packages(&sbom), "old 1.0*, shown 1.0, copy 1.0.0, test 1.0.0");
+    assert!(remark(&sbom, "development_directories").ends_with(": services/templates, tests"));
+}
+
+#[test]
+fn in_an_image_only_the_test_data_of_go_is_development_content() {
+    let sbom = analyze(
+        &image(),
+        &[
+            ("usr/local/go/src/debug/testdata/package.json", &module("sample", "1.0.0")),
+            ("srv/module/go.mod", "module example.com/a"),
+            ("srv/module/x/testdata/package.json", &module("input", "1.0.0")),
+            ("srv/testdata/package.json", &module("server", "1.0.0")),
+        ],
+    );
+
+    assert_eq!(packages(&sbom), "input 1.0.0*, sample 1.0.0*, server 1.0.0");
+}
+
+#[test]
+fn a_lock_file_that_lacks_a_dependency_is_a_gap() {
+    let cargo_lock = "[[package]]\nname = 'log'\nversion = '1.0.0'\n\
+        source = 'registry+https://github.com/rust-lang/crates.io-index'";
+    let gem_lock = "GEM\n  remote: https://gems.example/\n  specs:\n    log (1.0)\n\n\
+        DEPENDENCIES\n  log\n  tzinfo-data\n";
+
+    for (manifest, current, addition, lock) in [
+        (
+            "pyproject.toml",
+            "[tool.poetry.dependencies]\nlog = '^1'\n",
+            "http = '^2'",
+            ("poetry.lock", "[[package]]\nname = 'log'\nversion = '1.0'"),
+        ),
+        ("Cargo.toml", "[dependencies]\nlog = '1'\n", "http = '2'", ("Cargo.lock", cargo_lock)),
+        (
+            "Gemfile",
+            "gem 'log'\ngem 'tzinfo-data', platforms: :windows\n",
+            "gem 'http'",
+            ("Gemfile.lock", gem_lock),
+        ),
+    ] {
+        assert_eq!(gaps(&project(&[(manifest, current), lock])), NONE, "{manifest}");
+
+        let stale = project(&[(manifest, &format!("{current}{addition}")), lock]);
+        assert_eq!(gaps(&stale), [format!("lock_file_missing /{manifest}")]);
+    }
+}
+
+#[test]
+fn a_conan_version_range_is_a_gap() {
+    let sbom = project(&[("conanfile.txt", "[requires]\nzlib/[>=1.2 <2]\nfmt/10.2.1\n")]);
+
+    assert_eq!(gaps(&sbom), ["version_not_exact /conanfile.txt"]);
+}
+
+#[test]
+fn requirements_without_indirect_dependencies_have_a_remark() {
+    let has_it =
+        |text| has_remark(&project(&[("requirements.txt", text)]), "requirements_incomplete");
+
+    assert!(has_it("Flask==3.0.0"));
+    assert!(!has_it("Flask==3.0.0\nWerkzeug==3.0.1"));
+}
+
+#[test]
+fn the_encoding_of_a_manifest_does_not_change_the_result() {
+    let run = |path: &str, bytes: &[u8]| {
+        let sbom = analyze_layer(
+            &ImageInfo { kind: TargetKind::Directory, ..image() },
+            tar().file(path, bytes),
+        );
+        (packages(&sbom), gaps(&sbom))
+    };
+    let manifests = MANIFESTS.iter().map(|(path, text, _)| (*path, *text));
+
+    for (path, text) in manifests.chain([("requirements.txt", "a==1\nb==2\n")]) {
+        let marked = format!("\u{feff}{}", text.replace('\n', "\r\n"));
+        let wide = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
+
+        for bytes in [text.replace('\n', "\r").into_bytes(), marked.into_bytes(), wide] {
+            assert_eq!(run(path, &bytes), run(path, text.as_bytes()), "{path}");
+        }
+    }
 }

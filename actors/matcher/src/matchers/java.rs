@@ -11,48 +11,20 @@
 //! indicate.
 
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 
+use kedge_artifact::java::{CLASSES_NOT_IDENTIFIED, is_alike, is_organization, resembles, words};
 use kedge_artifact::package::{Package, PackageDetails};
+use kedge_artifact::problem::Problem;
+use kedge_artifact::sbom::Sbom;
 
 use super::{Context, Plan, ecosystem_lookup, without_version};
 
-/// Words in group IDs that do not identify the publisher.
-const DOMAINS: [&str; 24] = [
-    "ch",
-    "cn",
-    "co",
-    "code",
-    "com",
-    "de",
-    "dev",
-    "edu",
-    "fr",
-    "github",
-    "gitlab",
-    "googlecode",
-    "io",
-    "jakarta",
-    "java",
-    "javax",
-    "me",
-    "net",
-    "org",
-    "plugins",
-    "ru",
-    "sf",
-    "sourceforge",
-    "uk",
-];
-
-/// Organizations with so many projects that their name is weak evidence.
-const ORGANIZATIONS: [&str; 8] =
-    ["apache", "eclipse", "glassfish", "google", "ibm", "microsoft", "oracle", "sun"];
+/// Code of the remark about archives that could not be identified.
+pub const JAVA_NOT_IDENTIFIED: &str = "java_not_identified";
 
 /// Maximum length of the Java package name to compare. Real names are shorter.
 const PACKAGE_BYTES_MAX: usize = 200;
-
-/// Minimum length for a prefix match. Shorter words must match exactly.
-const BEGINNING_BYTES: usize = 4;
 
 /// Products whose advisories name the whole product instead of its archives. Each entry has an
 /// archive that represents the product, and the product's name in advisories.
@@ -67,8 +39,55 @@ pub(super) fn plan<'a>(package: &'a Package, _: &'a Context<'a>) -> Plan<'a> {
     if super::lacks_version(package) {
         return Plan::skipped(package, name, without_version(package));
     }
-    let names = [Some(name), distribution(package).map(Cow::Borrowed)].into_iter().flatten();
+    let others = [distribution(package).map(Cow::Borrowed), with_group(package).map(Cow::Owned)];
+    let names = [name].into_iter().chain(others.into_iter().flatten());
     Plan::of(names.filter_map(|name| ecosystem_lookup(package, name, &package.version)).collect())
+}
+
+/// Reads a name such as `org.yaml.snakeyaml` as group and artifact. If the name is also the Java
+/// package of the classes, the cataloger cannot tell whether a build tool has added the group.
+pub(crate) fn with_group(package: &Package) -> Option<String> {
+    let PackageDetails::Java { artifact, classes, .. } = &package.details else { return None };
+    let (group, artifact) = artifact.rsplit_once('.').filter(|_| !classes.is_empty())?;
+    group.contains('.').then(|| format!("{group}:{artifact}"))
+}
+
+/// Returns a remark if there are archives whose content does not confirm their name and version.
+pub(crate) fn unidentified(sbom: &Sbom) -> Option<Problem> {
+    let unnamed = sbom.packages.iter().filter(|package| is_unidentified(package));
+    let paths = unnamed.map(|it| it.locations.first().map_or(&it.name, |location| &location.path));
+    let mixed = sbom.problems.iter().filter(|problem| problem.code == CLASSES_NOT_IDENTIFIED);
+
+    let paths: BTreeSet<&String> = paths.chain(mixed.map(|problem| &problem.place)).collect();
+    let path = paths.first()?;
+
+    let subject = match paths.len() - 1 {
+        0 => format!("1 Java archive ({path})"),
+        more => format!("{} Java archives ({path} and {more} more)", more + 1),
+    };
+    let message = format!("{subject} could not be fully identified, so findings may be missing");
+    Some(Problem::info(JAVA_NOT_IDENTIFIED, "", message))
+}
+
+fn is_unidentified(package: &Package) -> bool {
+    let PackageDetails::Java { group, artifact, classes, .. } = &package.details else {
+        return false;
+    };
+    // The runtime's advisories cover its own archives.
+    let first_word = classes.split('.').next().unwrap_or_default();
+    let is_of_runtime = ["java", "jdk", "sun"].contains(&first_word);
+    let is_named = !package.version.is_empty() && (group.is_some() || resembles(artifact, classes));
+
+    !classes.is_empty() && !is_named && !is_of_runtime && package.owned_by.is_none()
+}
+
+/// Returns what a finding assumes about one of Red Hat's builds, and nothing for other packages.
+pub(crate) fn rebuild_note(package: &Package) -> &'static str {
+    let is_java = matches!(package.details, PackageDetails::Java { .. });
+    match is_java && package.version.contains("redhat-") {
+        true => "in doubt: matched by the upstream version; Red Hat may have backported the fix",
+        false => "",
+    }
 }
 
 /// Returns the distribution whose advisories also apply to the package.
@@ -208,23 +227,4 @@ impl<'a> Evidence<'a> {
 
 fn group(name: &str) -> &str {
     name.split_once(':').map_or("", |(group, _)| group)
-}
-
-fn is_organization(word: &str) -> bool {
-    ORGANIZATIONS.iter().any(|known| known.eq_ignore_ascii_case(word))
-}
-
-fn words(text: &str) -> impl Iterator<Item = &str> {
-    let is_distinctive = |word: &&str| {
-        !word.is_empty() && !DOMAINS.iter().any(|domain| domain.eq_ignore_ascii_case(word))
-    };
-    text.split(['.', '-', '_']).filter(is_distinctive)
-}
-
-/// Returns true if the words are equal or one is a prefix of the other, as in `http` and
-/// `httpcomponents`.
-fn is_alike(a: &str, b: &str) -> bool {
-    let (short, long) = if a.len() <= b.len() { (a, b) } else { (b, a) };
-    let begins = long.get(..short.len()).is_some_and(|start| start.eq_ignore_ascii_case(short));
-    begins && (short.len() == long.len() || short.len() >= BEGINNING_BYTES)
 }

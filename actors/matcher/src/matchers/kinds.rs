@@ -205,10 +205,7 @@ impl Kind {
             Names::AsWritten => Cow::Borrowed(name),
             Names::Lower => lower(name),
             Names::Pep503 => pep503(name),
-            Names::Repository => {
-                let bare = name.trim_start_matches("https://").trim_start_matches("http://");
-                lower(bare.trim_end_matches(".git"))
-            }
+            Names::Repository => kedge_artifact::purl::repository_name(name).into(),
         }
     }
 }

@@ -29,6 +29,7 @@ use kedge_version::Scheme;
 use crate::cpe::System;
 use crate::distro::DistroData;
 use crate::headers::is_kernel_headers;
+use crate::owner::Owners;
 
 /// The scope of lookups by CPE.
 pub(crate) static CPE: Scope = Scope::Cpe;
@@ -53,6 +54,7 @@ pub(crate) struct Context<'a> {
     without_data: Vec<PackageKind>,
     /// Paths of the binaries that are matched against NVD.
     programs: HashSet<&'a str>,
+    pub(crate) owners: Owners<'a>,
 }
 
 impl<'a> Context<'a> {
@@ -79,6 +81,7 @@ impl<'a> Context<'a> {
             matches_kernel_headers: false,
             cpes: None,
             system: System::of(sbom),
+            owners: Owners::of(sbom, distro, source),
             without_data: PackageKind::ALL.into_iter().filter(without_data).collect(),
             programs: match source.coverage(&CPE) {
                 Some(_) => programs(sbom),

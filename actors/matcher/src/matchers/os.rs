@@ -11,7 +11,7 @@ use kedge_artifact::package::Package;
 use kedge_artifact::problem::Problem;
 
 use super::{Context, Lookup, Plan, Role, cpe, kinds, place, without_version};
-use crate::distro::DistroData;
+use crate::distro::{BACKPORT_MARK, DistroData};
 
 pub(super) fn plan<'a>(package: &'a Package, context: &'a Context<'a>) -> Plan<'a> {
     plan_versions(package, context, Cow::Borrowed(&package.version))
@@ -46,6 +46,18 @@ pub(super) fn plan_versions<'a>(
         return plan_upstream(package, chosen);
     }
     let mut plan = Plan::none();
+    if chosen.is_of_layered_product(package) {
+        let what = "the package is from a Red Hat product on top of RHEL, whose advisories are not \
+             in the feed; look it up at access.redhat.com/security";
+        plan.problem = Some(Problem::degraded("layered_product", place(package), what));
+    }
+
+    // A backport sorts before the version that it rebuilds, but has the same fixes.
+    let (binary, source) = match chosen.of_backport(package) {
+        Some(_) => (backported(&package.version).into(), backported(source_version(package))),
+        None => (binary, source_version(package)),
+    };
+
     let name = source_name(package);
     let source_rule = match name == package.name {
         true => MatchRule::Distro,
@@ -55,7 +67,7 @@ pub(super) fn plan_versions<'a>(
     for (scope, role) in chosen.scopes(package) {
         let candidates = [
             (package.name.as_str(), Level::Binary, binary.clone(), MatchRule::Distro),
-            (name, Level::Source, Cow::Borrowed(source_version(package)), source_rule),
+            (name, Level::Source, Cow::Borrowed(source), source_rule),
         ];
         plan.lookups.extend(candidates.map(|(name, level, version, rule)| Lookup {
             scope,
@@ -71,6 +83,11 @@ pub(super) fn plan_versions<'a>(
         plan.lookups.extend(cpe::cpe_lookups(package, kinds::Naming::Upstream, Role::Disclosure));
     }
     plan
+}
+
+/// Returns the version that a backport rebuilds.
+fn backported(version: &str) -> &str {
+    version.split(BACKPORT_MARK).next().unwrap_or(version)
 }
 
 /// Matches a vendor's build against NVD by its upstream version. If NVD does not list the product

@@ -99,7 +99,14 @@ impl Identity {
         };
         let qualifiers = own.qualifiers().iter().all(|(key, value)| {
             let theirs = other_purl.qualifiers().get(key);
-            theirs.is_none_or(|theirs| is_same_value(key, value, theirs))
+            // Grype used to require an image's repository without the name.
+            let with_name = || format!("{}/{}", value.trim_end_matches('/'), own.name());
+            theirs.is_none_or(|theirs| {
+                is_same_value(key, value, theirs)
+                    || own.ty() == "oci"
+                        && key == "repository_url"
+                        && place(&with_name()) == place(theirs)
+            })
         });
         own.ty() == other_purl.ty()
             && own.name() == other_purl.name()

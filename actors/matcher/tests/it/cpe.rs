@@ -193,3 +193,31 @@ fn owned_binaries_are_covered_by_their_os_package() {
         result.coverage.iter().map(|c| (c.scope.as_str(), c.package_count)).collect();
     assert_eq!(covered, [("debian:12", 2)]);
 }
+
+#[test]
+fn java_8_has_two_spellings() {
+    let feed = feed(vec![row("cpe", "oracle:openjdk", "CVE-1").versions(&["8_382", "8_392"])]);
+    let run = |update: u32| {
+        let cpe = format!("a:oracle:openjdk:1.8.0:update{update}");
+        found(&matches(None, vec![program("openjdk", "1.8.0", &[&cpe])], &feed))
+    };
+
+    assert_eq!(run(392), ["CVE-1 openjdk"]);
+    assert_eq!(run(402), [""; 0]);
+}
+
+#[test]
+fn the_range_of_a_cna_applies_until_the_ecosystem_has_an_advisory() {
+    let of_cna = || {
+        let row = row("pypi", "thrift", "CVE-2030-1").fixed("0.24.0");
+        row.edit(|record, _| record.driver = "nvd".into())
+    };
+    let reviewed = row("pypi", "thrift", "GHSA-1").aliases(&["CVE-2030-1"]).fixed("0.22.1");
+    let run = |rows| {
+        let thrift = package(kedge_artifact::package::PackageKind::Python, "thrift", "0.22.1");
+        found(&matches(None, vec![thrift], &feed(rows)))
+    };
+
+    assert_eq!(run(vec![of_cna()]), ["CVE-2030-1 thrift"]);
+    assert_eq!(run(vec![of_cna(), reviewed]), [""; 0]);
+}

@@ -199,7 +199,7 @@ fn java_archives_without_a_group() {
     let check = |name: &str, classes: &str, expect: &[&str], assumed: &str| {
         let result = matches(None, vec![java(name, None, classes)], &feed);
         assert_eq!(found(&result), expect, "{name} {classes}");
-        assert!(result.problems.is_empty(), "{:?}", result.problems);
+        assert!(result.problems.iter().all(|it| !it.is_gap()), "{:?}", result.problems);
         if let Some(finding) = result.findings.first() {
             assert_eq!(finding.why.assumed, assumed);
             assert!(finding.why.searched_name.ends_with(&format!(":{name}")));
@@ -279,8 +279,8 @@ fn a_java_archive_without_a_version_is_a_gap_if_advisories_name_it() {
     let is_gap = |name: &str, classes: &str| {
         let jar = Package { version: String::new(), ..java(name, None, classes) };
         let result = matches(None, vec![jar], &feed);
-        assert_eq!(codes(&result), ["package_version_missing"]);
-        result.problems[0].is_gap()
+        assert_eq!(codes(&result), ["java_not_identified", "package_version_missing"]);
+        result.problems[1].is_gap()
     };
     assert!(is_gap("xercesImpl", "org.apache.xerces"));
     assert!(!is_gap("core", "com.acme.shop"), "a namesake");

@@ -2,7 +2,7 @@
 
 use kedge_artifact::distro::Distro;
 use kedge_artifact::finding::Matches;
-use kedge_artifact::package::PackageKind::{Deb, Npm, Rpm};
+use kedge_artifact::package::PackageKind::{Bitnami, Conda, Deb, Npm, Rpm};
 use kedge_artifact::package::{Package, PackageDetails};
 
 use crate::fixture::*;
@@ -50,7 +50,8 @@ fn a_vendor_build_is_matched_by_its_upstream_version() {
 fn builds_of_the_distribution_keep_its_advisories() {
     for (version, maintainer) in [
         ("1.22.1-9+deb12u1", "A <a@nvidia.com>"),
-        ("1.26.0-1~bpo12+1", "A <a@example.com>"),
+        ("1.26.0-1", "A <contact@example.com>"),
+        ("1.26.0-1", "Debian Nginx Maintainers <team@alioth-lists.debian.net>"),
         ("1.0+0~20240101-1", "A <a@example.com>"),
         ("1.0-0ubuntu1~jammy1", "Ubuntu Developers <devel@lists.ubuntu.com>"),
     ] {
@@ -90,4 +91,76 @@ fn a_vendor_build_does_not_hide_the_packages_that_it_owns() {
     let owned = owned_by(package(Npm, "tool", "2.0.0"), "suite");
     let packages = vec![deb("suite", "2.0.0-1~bookworm", "A"), owned];
     assert_eq!(found(&matches(distro("debian", "12"), packages, &data())), ["GHSA-1 tool"]);
+}
+
+#[test]
+fn a_package_hides_its_programs_only_if_the_distribution_is_known_to_cover_it() {
+    let run = |name: &str, maintainer: &str| {
+        let server = owned_by(program("server", "1.27.0", &["a:f5:nginx:1.27.0"]), name);
+        let packages = vec![deb(name, "1.27.0-1", maintainer), server];
+        found(&matches(distro("debian", "12"), packages, &data()))
+    };
+
+    assert_eq!(run("gateway", "Acme <ops@example.com>"), ["CVE-new server"]);
+    assert_eq!(run("gateway", "A <a@debian.org>"), [""; 0]);
+    assert_eq!(run("tool", "A <a@example.com>"), ["CVE-distro tool"]);
+}
+
+#[test]
+fn an_installer_and_its_program_have_one_finding() {
+    let data = feed(vec![
+        row("cpe", "f5:nginx", "CVE-2030-1").fixed("1.27.1"),
+        row("bitnami", "nginx", "BIT-1").aliases(&["CVE-2030-1"]).fixed("1.27.1"),
+    ]);
+    let run = |kind, name: &str| {
+        let server = owned_by(program("server", "1.27.0", &["a:f5:nginx:1.27.0"]), name);
+        found(&matches(None, vec![package(kind, name, "1.27.0"), server], &data))
+    };
+
+    assert_eq!(run(Conda, "nginx"), ["CVE-2030-1 nginx"]);
+    assert_eq!(run(Bitnami, "nginx"), ["BIT-1 nginx"]);
+    assert_eq!(run(Conda, "bundle"), ["CVE-2030-1 server"]);
+}
+
+#[test]
+fn a_backport_has_the_advisories_of_the_next_release() {
+    let of_release = || row("debian:12", "curl", "CVE-stable");
+    let data = feed(vec![
+        of_release(),
+        row("debian:13", "curl", "CVE-open").fixed("8.11.0-1"),
+        row("debian:13", "curl", "CVE-fixed").fixed("8.10.1-1"),
+    ]);
+    let run = |data: &Feed| {
+        matches(distro("debian", "12"), vec![deb("curl", "8.10.1-1~bpo12+1", "A")], data)
+    };
+
+    assert_eq!(found(&run(&data)), ["CVE-open curl"]);
+    assert_eq!(gaps(&run(&feed(vec![of_release()]))), ["advisory_data_missing"]);
+}
+
+#[test]
+fn a_centos_rebuild_has_the_fixes_of_its_original() {
+    let data = feed(vec![row("rhel:7", "httpd", "CVE-1").fixed("0:2.4.6-97.el7_9.2")]);
+
+    for (release, count) in [("97.el7.centos", 1), ("97.el7.centos.1", 1), ("97.el7.centos.2", 0)] {
+        let httpd = package(Rpm, "httpd", &format!("2.4.6-{release}"));
+        let result = matches(distro("centos", "7"), vec![httpd], &data);
+        assert_eq!(result.findings.len(), count, "{release}");
+    }
+}
+
+#[test]
+fn a_package_of_a_layered_product_is_a_gap() {
+    let run = |release: &str| {
+        let tool = package(Rpm, "tool", &format!("4.16.0-{release}"));
+        matches(distro("rhel", "9.4"), vec![tool], &data())
+    };
+
+    for release in ["1.el9ap", "2.rhaos4.16.git1a.el9", "2024.p0.assembly.stream.el9"] {
+        assert_eq!(gaps(&run(release)), ["layered_product"], "{release}");
+    }
+    for release in ["1.el9", "1.el9_4.2", "1.module+el9.4.0+2+ab", "1.el9fdp", "1.el7a", "1.elrepo"]
+    {
+        assert_eq!(gaps(&run(release)), [""; 0], "{release}");
+    }
 }

@@ -156,6 +156,8 @@ fn images_by_digest_or_name_and_their_parts() {
     let app = "pkg:oci/app?repository_url=registry.example.com%2Fapp";
     check(clears(&["pkg:oci/app"]), &[app], true);
     check(clears(&["pkg:oci/app"]), &[], false);
+    check(clears(&["pkg:oci/app?repository_url=registry.example.com"]), &[app], true);
+    check(clears(&["pkg:oci/app?repository_url=registry.example.com%2Fteam"]), &[app], false);
     check(clears(&["pkg:oci/app?repository_url=elsewhere.example.com%2Fapp"]), &[app], false);
 }
 

@@ -5,7 +5,7 @@ use crate::census::Census;
 use crate::cyclonedx::bom::{DISTRO_REF, EXCLUDED};
 use crate::development::is_group;
 use crate::extras::{HEADER_PROPERTY, PACKAGE_PROPERTY};
-use crate::foreign::{release, subject, with_capitals};
+use crate::foreign::{is_own_go_module, release, subject, with_capitals};
 use crate::gather::{DocumentBuilder, Edge, Facts, PackageEntry, plain_target};
 use crate::licenses::of_expression;
 use crate::limits::SBOM_NESTING_MAX;
@@ -440,12 +440,14 @@ fn package_entry(component: ComponentIn, gathered: &mut DocumentBuilder) -> Pack
     let supplier = component.supplier.and_then(|supplier| supplier.name);
     // Trivy writes such a component for each lock file and each package type.
     let is_frame = component.kind == "application" && component.version.is_none();
+    let package_type = property(properties, "aquasecurity:trivy:PkgType");
+    let is_own = is_own_go_module(package_type.as_deref(), component.version.as_deref());
     PackageEntry {
-        is_grouping: is_frame,
+        is_grouping: is_frame || is_own,
         id: component.bom_ref.unwrap_or_default(),
         name,
         version: component.version.unwrap_or_default(),
-        purl: component.purl.unwrap_or_default(),
+        purl: component.purl.filter(|_| !is_own).unwrap_or_default(),
         licenses: licenses.collect(),
         locations,
         origin: supplier.or(component.publisher).or(component.author),

@@ -3,7 +3,7 @@
 
 use crate::census::Census;
 use crate::extras::{HEADER_PROPERTY, PACKAGE_PROPERTY};
-use crate::foreign::{release, subject, with_capitals};
+use crate::foreign::{is_own_go_module, release, subject, with_capitals};
 use crate::gather::{DocumentBuilder, Edge, Facts, PackageEntry, plain_target};
 use crate::ids::Files;
 use crate::licenses::{NO_ASSERTION, NONE, of_expression};
@@ -332,6 +332,9 @@ fn package_entry(
     }
     let id = package.annotations.iter().flatten().find_map(|it| it.comment.strip_prefix("PkgID: "));
     let name = with_capitals(package.name, id);
+    let mut comments = package.annotations.iter().flatten().map(|it| &it.comment);
+    let package_type = comments.find_map(|comment| comment.strip_prefix("PkgType: "));
+    let is_own = is_own_go_module(package_type, package.version_info.as_deref());
     let (extras, others) = find_annotation(package.annotations, PACKAGE_PROPERTY);
     (0..others).for_each(|_| gathered.left("packages.annotations"));
     let mut purl = String::new();
@@ -369,11 +372,11 @@ fn package_entry(
         Some(_) | None => false,
     };
     PackageEntry {
-        is_grouping: is_frame,
+        is_grouping: is_frame || is_own,
         id: short(&package.id).to_owned(),
         name,
         version: package.version_info.unwrap_or_default(),
-        purl,
+        purl: if is_own { String::new() } else { purl },
         licenses: if declared.is_empty() { concluded } else { declared },
         locations: Vec::new(),
         origin: actor(package.supplier).or_else(|| actor(package.originator)),

@@ -16,4 +16,14 @@ pub(super) use write::to_bytes;
 struct Configuration {
     /// Without these, a gate would take an incomplete analysis for a complete one.
     kedge_problems: Vec<kedge_artifact::problem::Problem>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    kedge_packages: Vec<Supplement>,
+}
+
+/// The facts about a package that affect its findings and have no field in Syft's schema.
+#[derive(serde::Serialize, serde::Deserialize)]
+struct Supplement {
+    id: String,
+    version: String,
+    extras: crate::extras::Extras,
 }

@@ -4,8 +4,8 @@
 use crate::gather::{DocumentBuilder, Edge, Facts, PackageEntry, plain_target};
 use crate::ids::Files;
 use crate::licenses::of_expression;
-use crate::syft::{Configuration, kinds};
-use crate::{Document, Format, Level, SbomError, check_packages, malformed};
+use crate::syft::{Configuration, Supplement, kinds};
+use crate::{Document, Format, Level, SbomError, check_packages, extras, malformed};
 use kedge_artifact::distro::Distro;
 use kedge_artifact::go::GoCode;
 use kedge_artifact::image::{Layer, Platform};
@@ -13,7 +13,7 @@ use kedge_artifact::package::{Location, PackageDetails, PackageKind, SourcePacka
 use kedge_artifact::sbom::TargetKind;
 use serde::Deserialize;
 use serde_json::value::RawValue;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 
 #[derive(Deserialize, Default)]
 #[serde(rename_all = "camelCase", default)]
@@ -186,8 +186,12 @@ pub(crate) fn from_bytes(bytes: &[u8]) -> Result<Document, SbomError> {
     if let Some(time) = descriptor.timestamp.as_deref().and_then(|text| text.parse().ok()) {
         (gathered.info.created, gathered.dated) = (Some(time), true);
     }
+    let mut supplements = Vec::new();
     match descriptor.configuration.map(|raw| serde_json::from_str(raw.get())) {
-        Some(Ok(Configuration { kedge_problems })) => gathered.problems = kedge_problems,
+        Some(Ok(Configuration { kedge_problems, kedge_packages })) => {
+            check_packages(kedge_packages.len())?;
+            (gathered.problems, supplements) = (kedge_problems, kedge_packages);
+        }
         Some(Err(_)) => gathered.left("descriptor.configuration"),
         None => {}
     }
@@ -200,11 +204,39 @@ pub(crate) fn from_bytes(bytes: &[u8]) -> Result<Document, SbomError> {
         let stated = package_entry(artifact, &mut gathered);
         gathered.packages.push(stated);
     }
+    // An owner gets a new ID, which only relationships follow.
+    for Supplement { id, extras, .. } in &mut supplements {
+        if let Some(owner) = extras.owned_by.take().filter(|_| extras.is_of_owned_binary()) {
+            gathered.edge(&owner.0, id, Edge::Owns)?;
+        }
+    }
+    supplement(&mut gathered.packages, supplements);
+    check_packages(gathered.packages.len())?;
     document.files.gather(&mut gathered);
     for relationship in document.artifact_relationships {
         relation(&relationship, &mut gathered)?;
     }
     Ok(gathered.document(Format::Syft))
+}
+
+/// Restores kedge's own facts, and the binaries that are not among the artifacts.
+fn supplement(packages: &mut Vec<PackageEntry>, supplements: Vec<Supplement>) {
+    let mut by_id: BTreeMap<String, Supplement> =
+        supplements.into_iter().map(|it| (it.id.clone(), it)).collect();
+
+    // Another tool may have edited the artifact.
+    for package in packages.iter_mut() {
+        let own = by_id.remove(&package.id).filter(|it| it.version == package.version);
+        package.extras = own.map(|it| extras::json(&it.extras));
+    }
+
+    let binaries = by_id.into_values().filter(|it| it.extras.is_of_owned_binary());
+    packages.extend(binaries.map(|Supplement { id, version, extras }| PackageEntry {
+        id,
+        version,
+        extras: Some(extras::json(&extras)),
+        ..PackageEntry::default()
+    }));
 }
 
 fn relation(

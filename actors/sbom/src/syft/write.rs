@@ -1,13 +1,14 @@
 //! Writes Syft JSON.
 
 use crate::cpe;
-use crate::extras::{Edges, OwnedBinaries, content_digest};
-use crate::syft::Configuration;
+use crate::extras::{Edges, Extras, OwnedBinaries, content_digest};
 use crate::syft::kinds::words;
 use crate::syft::metadata::metadata;
+use crate::syft::{Configuration, Supplement};
 use crate::{DocumentInfo, licenses};
 use kedge_artifact::distro::Distro;
-use kedge_artifact::package::Package;
+use kedge_artifact::go::GoCode;
+use kedge_artifact::package::{Package, PackageDetails};
 use kedge_artifact::problem::ProblemSeverity;
 use kedge_artifact::sbom::{Sbom, Target, TargetKind};
 use serde::Serialize;
@@ -160,6 +161,8 @@ pub(crate) fn to_bytes(sbom: &Sbom, info: &DocumentInfo) -> Vec<u8> {
     let owned_binaries = OwnedBinaries::of(sbom);
     let mut kedge_problems = sbom.problems.clone();
     kedge_problems.retain(|problem| problem.severity != ProblemSeverity::Info);
+    let kedge_packages = supplements(sbom, &owned_binaries);
+    let has_configuration = !kedge_problems.is_empty() || !kedge_packages.is_empty();
     let document = SyftDocument {
         artifacts: sbom
             .packages
@@ -174,7 +177,8 @@ pub(crate) fn to_bytes(sbom: &Sbom, info: &DocumentInfo) -> Vec<u8> {
             name: &sbom.generator.name,
             version: &sbom.generator.version,
             timestamp: info.created_text(),
-            configuration: (!kedge_problems.is_empty()).then_some(Configuration { kedge_problems }),
+            configuration: has_configuration
+                .then_some(Configuration { kedge_problems, kedge_packages }),
         },
         schema: Schema {
             version: SCHEMA,
@@ -184,6 +188,27 @@ pub(crate) fn to_bytes(sbom: &Sbom, info: &DocumentInfo) -> Vec<u8> {
         },
     };
     serde_json::to_vec(&document).expect("plain data with string keys serializes to JSON")
+}
+
+/// Returns the supplements that are needed to get the same findings from the document.
+fn supplements(sbom: &Sbom, owned_binaries: &OwnedBinaries<'_>) -> Vec<Supplement> {
+    let has_own_facts = |package: &Package| match &package.details {
+        PackageDetails::Go { code, .. } => *code != GoCode::default(),
+        PackageDetails::Java { classes, .. } => !classes.is_empty(),
+        PackageDetails::None
+        | PackageDetails::Rpm { .. }
+        | PackageDetails::Python { .. }
+        | PackageDetails::Npm { .. }
+        | PackageDetails::Program { .. } => false,
+    };
+    let is_needed = |it: &&Package| it.development || it.owned_by.is_some() || has_own_facts(it);
+
+    let supplement = |package: &Package| Supplement {
+        id: package.id.0.clone(),
+        version: package.version.clone(),
+        extras: Extras::of(package, owned_binaries),
+    };
+    sbom.packages.iter().filter(is_needed).map(supplement).collect()
 }
 
 const NO_DISTRO: DistroOut<'_> =

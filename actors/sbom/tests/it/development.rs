@@ -123,3 +123,18 @@ fn syft_has_the_scope_of_maven() {
     );
     assert_eq!(packages(&text), "g:junit* g:plain g:servlet");
 }
+
+#[test]
+fn the_root_module_of_a_go_project_is_not_a_package() {
+    let document = |package_type: &str| {
+        format!(
+            r#"{{"bomFormat":"CycloneDX","specVersion":"1.6","components":[
+                {{"type":"library","name":"example.com/app","purl":"pkg:golang/example.com/app",
+                  "properties":[{{"name":"aquasecurity:trivy:PkgType","value":"{package_type}"}}]}},
+                {{"type":"library","name":"example.com/lib","purl":"pkg:golang/example.com/lib@v1.0.0"}}]}}"#
+        )
+    };
+
+    assert_eq!(packages(&document("gomod")), "example.com/lib");
+    assert_eq!(packages(&document("gobinary")), "example.com/app example.com/lib");
+}

@@ -1,13 +1,12 @@
-//! Binaries in exported documents: those owned by an OS package have no identifiers, and Go
-//! function lists are omitted.
+//! Binaries in exported documents: those owned by an OS package have no identifiers, and kedge
+//! reads back everything that affects findings.
 
 use crate::sample::{info, sample};
 use kedge_artifact::go::GoCode;
 use kedge_artifact::name_set::NameSet;
 use kedge_artifact::package::{Package, PackageDetails, PackageId, PackageKind};
 use kedge_artifact::sbom::Sbom;
-use kedge_sbom::convert::losses;
-use kedge_sbom::{Format, read, write};
+use kedge_sbom::{read, write};
 use serde_json::Value;
 
 /// Returns the sample with a binary owned by `bash` and a second, unowned binary.
@@ -82,8 +81,9 @@ fn kedge_reads_them_back() {
 }
 
 #[test]
-fn functions_are_in_the_native_document_only() {
-    let mut sbom = sample();
+fn every_format_keeps_the_facts_that_affect_findings() {
+    let mut sbom = with_programs();
+    sbom.packages.iter_mut().find(|it| it.kind == PackageKind::Npm).unwrap().development = true;
     let is_go = |package: &&mut Package| package.kind == PackageKind::Go;
     let go = sbom.packages.iter_mut().find(is_go).unwrap();
     let PackageDetails::Go { code, .. } = &mut go.details else { panic!("no Go module") };
@@ -93,14 +93,22 @@ fn functions_are_in_the_native_document_only() {
         packages: Some(names.clone()),
         functions: Some(names),
     };
-    let lost = |format: Format| {
-        losses(&sbom, &info(), format).iter().any(|loss| loss.fact == "functions of Go binaries")
+
+    let facts = |sbom: &Sbom| -> Vec<Package> {
+        let is_special =
+            |it: &&Package| it.development || it.owned_by.is_some() || it.kind == PackageKind::Go;
+        sbom.packages.iter().filter(is_special).cloned().collect()
     };
-    assert_eq!(read(&write(&sbom, Format::Native, &info())).unwrap(), sbom);
-    assert!(!lost(Format::Native) && lost(Format::SpdxJson) && lost(Format::Syft));
-    let mut without = read(&write(&sbom, Format::SpdxJson, &info())).unwrap();
-    assert_ne!(without, sbom);
-    let go = without.packages.iter_mut().find(is_go).unwrap();
-    let PackageDetails::Go { code, .. } = &go.details else { panic!("no Go module") };
-    assert_eq!((code.platforms.len(), &code.packages, &code.functions), (1, &None, &None));
+    assert!(facts(&sbom).len() >= 3);
+
+    for format in ["cyclonedx-json", "cyclonedx-xml", "spdx-json", "spdx-json@3.0", "syft-json"] {
+        let again = read(&write(&sbom, format.parse().unwrap(), &info())).unwrap();
+        let without_owner = |packages: Vec<Package>| -> Vec<_> {
+            packages
+                .into_iter()
+                .map(|it| (it.owned_by.is_some(), Package { owned_by: None, ..it }))
+                .collect()
+        };
+        assert_eq!(without_owner(facts(&again)), without_owner(facts(&sbom)), "{format}");
+    }
 }

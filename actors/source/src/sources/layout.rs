@@ -216,6 +216,14 @@ impl Documents for Layout {
         let limit = ("bytes", CONFIG_DOCUMENT_BYTES_MAX);
         self.read(descriptor, limit).boxed()
     }
+
+    fn lacks(&self, descriptor: &Descriptor) -> bool {
+        let name = blob_name(&descriptor.digest);
+        match &*self.files {
+            Files::Directory(path) => path.join(name).try_exists().is_ok_and(|exists| !exists),
+            Files::Archive(archive) => !archive.has(&name),
+        }
+    }
 }
 
 impl Layout {

@@ -122,3 +122,15 @@ async fn a_layout_with_several_images_requires_a_name() {
     assert_eq!(run(of(Some("v2"))).await.unwrap().manifest.unwrap().digest, two.digest);
     assert_eq!(run(of(Some("v3"))).await.unwrap_err().code(), "image_not_found");
 }
+
+#[tokio::test]
+async fn a_layout_may_have_the_content_of_only_one_platform() {
+    let mut store = Store::default();
+    let [amd64, arm64] = ["amd64", "arm64"].map(|name| store.image(&layers(), name));
+    let index = store.index(&[amd64.json_for("linux", "amd64"), arm64.json_for("linux", "arm64")]);
+    store.blobs.remove(&amd64.digest);
+
+    let found = run_layout(&store, &index).await.unwrap();
+
+    assert_eq!(found.manifest.unwrap().digest, arm64.digest);
+}

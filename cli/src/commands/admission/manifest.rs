@@ -68,7 +68,7 @@ impl ManifestArgs {
 }
 
 fn read_ca(path: &Path) -> Result<String, Failure> {
-    let bytes = input::document(path)?;
+    let bytes = input::text(path)?;
     if bytes.is_empty() {
         return Ok(String::new());
     }

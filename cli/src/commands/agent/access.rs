@@ -42,7 +42,7 @@ pub(super) fn from_kubeconfig(
     path: &Path,
     context: Option<&str>,
 ) -> Result<Access, Failure> {
-    let bytes = input::document(path)?;
+    let bytes = input::text(path)?;
     let fault = |what: String| Failure::usage(format!("{}: {what}", path.display()));
     let text = std::str::from_utf8(&bytes).map_err(|_| fault("not valid UTF-8".to_owned()))?;
     let config = yaml::document(text).map_err(|error| fault(error.to_string()))?;

@@ -72,7 +72,7 @@ impl SharedFlags {
 }
 
 pub(super) fn public_keys(path: &Path) -> Result<Vec<PublicKey>, Failure> {
-    let keys = PublicKey::all_from_pem(&crate::input::document(path)?);
+    let keys = PublicKey::all_from_pem(&crate::input::text(path)?);
     keys.map_err(|error| Failure::usage(format!("{}: {error}", path.display())))
 }
 

@@ -30,7 +30,7 @@ impl MirrorFlags {
         let mut options = Options::new(PathBuf::new(), PathBuf::new(), text::now());
         options.mirror = self.mirror.as_deref().map(location).transpose()?;
         if let Some(path) = &self.mirror_cacert {
-            options.extra_roots_pem = crate::input::document(path)?;
+            options.extra_roots_pem = crate::input::text(path)?;
         }
         if let Some(key) = environment::first(&["KEDGE_NVD_API_KEY", "NVD_API_KEY"]) {
             let connection = Connection { token: Some(Token::new(key)), ..Connection::default() };

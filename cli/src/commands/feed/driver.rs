@@ -108,7 +108,7 @@ async fn switch(session: &Session, drivers: &[String], enabled: bool) -> Result<
 async fn set(session: &Session, args: SetArgs) -> Result<(), Failure> {
     let file = |path: Option<PathBuf>| -> Result<Option<String>, Failure> {
         let Some(path) = path else { return Ok(None) };
-        let text = String::from_utf8(input::document(&path)?);
+        let text = String::from_utf8(input::text(&path)?);
         let text =
             text.map_err(|_| Failure::usage(format!("{} is not valid UTF-8", path.display())))?;
         Ok(Some(text.trim().to_owned()))

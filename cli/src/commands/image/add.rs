@@ -162,7 +162,7 @@ pub(crate) async fn wait(session: &Session, args: WaitArgs) -> Result<Exit, Fail
 
 fn request(args: &AddArgs) -> Result<ImageAnalysisRequest, Failure> {
     let reference: Reference = args.image.parse().map_err(Failure::usage)?;
-    let dockerfile = args.dockerfile.as_deref().map(input::document).transpose()?;
+    let dockerfile = args.dockerfile.as_deref().map(input::text).transpose()?;
     let dockerfile =
         dockerfile.map(|bytes| base64::engine::general_purpose::STANDARD.encode(bytes));
     let mut source = ImageSource::default();

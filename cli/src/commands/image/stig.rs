@@ -83,7 +83,7 @@ async fn add(session: &Session, args: AddArgs) -> Result<(), Failure> {
     let image_digest = digest(session, &client, &args.image).await?;
     let mut parts = Parts::new()?;
     parts.put("stig_profile", Some(args.profile.into_bytes()));
-    parts.put("file", Some(input::document(&args.file)?));
+    parts.put("file", Some(input::text(&args.file)?));
     let (media_type, bytes) = parts.finish();
     let request = Request::new(PostImageStig { image_digest }).with_body(&media_type, bytes);
     let added: StigMetadataResponse = client.json(&client.fetch(request).await?.bytes)?;

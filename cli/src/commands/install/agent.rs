@@ -81,7 +81,7 @@ pub(super) async fn print(session: &Session, args: AgentArgs) -> Result<(), Fail
         }
     }
     required_image(args.image.as_deref())?;
-    let authority = args.ca.as_ref().map(|path| input::document(path)).transpose()?;
+    let authority = args.ca.as_ref().map(|path| input::text(path)).transpose()?;
     let authority = authority.map(|pem| String::from_utf8_lossy(&pem).into_owned());
     let client = session.client_for_own_account()?;
     let wanted = CreateArgs {

@@ -182,7 +182,7 @@ impl SettingsArgs {
             let question = "endpoint secret";
             secret = input::password(session.ui, self.secret_stdin, &SECRETS, question)?;
         }
-        let template = self.body_template.as_deref().map(input::document).transpose()?;
+        let template = self.body_template.as_deref().map(input::text).transpose()?;
         let template = template.map(String::from_utf8).transpose();
         let template =
             template.map_err(|_| Failure::usage("--body-template: the file is not valid UTF-8"))?;

@@ -53,5 +53,11 @@ pub(super) fn apply(
         // missing vulnerability data cannot.
         args.accepted.check_gaps(&render::gaps_of_content(outcome.content))?;
     }
+
+    let unrated = findings.iter().filter(|it| it.severity == SeverityRank::Unknown).count();
+    if args.fail_on.is_some() && unrated > 0 {
+        let unrated = text::count(unrated, "unrated finding");
+        session.ui.note(&format!("gate passed with {unrated}; --fail-on unknown counts them"));
+    }
     Ok(Exit::Ok)
 }

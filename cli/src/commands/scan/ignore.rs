@@ -78,9 +78,8 @@ impl IgnoreFile {
 
     pub(crate) fn read(session: &Session, path: &Path) -> Result<Self, Failure> {
         let name = path.display().to_string();
-        let bytes = input::document(path)?;
-        let content = String::from_utf8_lossy(&bytes);
-        let content = content.trim_start_matches('\u{feff}');
+        let bytes = input::text(path)?;
+        let content = &*String::from_utf8_lossy(&bytes);
         let invalid = |what: String| Failure::error(what).code("ignore_file_invalid");
         let (entries, rules) = if is_yaml(path, content) {
             let read = parse_yaml(content).map_err(|what| invalid(format!("{name}: {what}")))?;

@@ -356,7 +356,7 @@ fn policy_document(session: &Session, args: &ScanArgs) -> Result<Option<PolicyDo
 
 /// Reads and validates a policy document, reporting every error.
 pub(crate) fn read_policy(session: &Session, path: &Path) -> Result<PolicyDocument, Failure> {
-    match kedge_policy::parse(&input::document(path)?) {
+    match kedge_policy::parse(&input::text(path)?) {
         Ok((document, warnings)) => {
             for warning in warnings {
                 session.ui.warn(&format!("{}: {warning}", path.display()));

@@ -24,8 +24,11 @@ use kedge_sbom as documents;
 use std::str::FromStr;
 
 /// Problem codes that are not gaps but are still shown in the summary.
-const REMARKS: [&str; 5] = [
+const REMARKS: [&str; 8] = [
     PATHS_EXCLUDED,
+    kedge_layers::test_data::DEVELOPMENT_DIRECTORIES,
+    kedge_catalogers::REQUIREMENTS_INCOMPLETE,
+    kedge_matcher::JAVA_NOT_IDENTIFIED,
     documents::MODULE_NOT_STATED,
     documents::OWNER_NOT_STATED,
     GO_BY_VERSION,

@@ -31,7 +31,7 @@ impl Documents {
         // once.
         let links = match target {
             ResolvedTarget::Sbom(path, _) if !paths.is_empty() && path.is_file() => {
-                Links::of(&input::document(path)?)
+                Links::of(&input::text(path)?)
             }
             ResolvedTarget::Sbom(..) | ResolvedTarget::Content(_) => Links::default(),
         };
@@ -84,7 +84,7 @@ impl Documents {
 fn read(path: &Path, links: &Links) -> Result<Index, Failure> {
     let bad =
         |what: String| Failure::error(format!("{}: {what}", path.display())).code("vex_invalid");
-    let bytes = input::document(path)?;
+    let bytes = input::text(path)?;
     let mut index = Index::build_linked(&bytes, links);
     if index.is_err()
         && let all @ [_, ..] = &*kedge_sbom::predicates(&bytes).map_err(bad)?

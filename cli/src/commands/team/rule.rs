@@ -151,7 +151,7 @@ fn read(file: &Path) -> Result<TeamRules, Failure> {
             .hint("use the format of 'kedgectl team rule list -o json'")
     };
     let mut fields: Map<String, Value> =
-        serde_json::from_slice(&input::document(file)?).map_err(invalid)?;
+        serde_json::from_slice(&input::text(file)?).map_err(invalid)?;
     fields.retain(|name, _| name != "apiVersion" && name != "kind");
     serde_json::from_value(fields.into()).map_err(invalid)
 }

@@ -43,6 +43,7 @@ const EXAMPLES: &[(&str, &str, &[u8], &str)] = &[
     ("swipl", "swipl", b"/src/swipl-9.1.16/src/x.c", "9.1.16"),
     ("erlang", "erlexec", b"\0/usr/src/otp_src_25.3.2.6/erts/", "25.3.2.6"),
     ("erlang", "beam.smp", b"\x0026.1.2\0\0\0Erlang/OTP %s", "26.1.2"),
+    ("erlang", "beam.smp", b"[async-threads:%d] [jit:ns%s]\n\x0029.0.1\0", "29.0.1"),
     ("elixir", "elixir", b"#!/bin/sh\nset -e\nELIXIR_VERSION=1.15.7-rc.1\n", "1.15.7-rc.1"),
     ("dart", "dart", b"Dart,GC\"\x003.6.0-216.1.beta (beta) ", "3.6.0-216.1.beta"),
     ("go", "go", b"\x08go1.21.3\0", "1.21.3"),
@@ -182,7 +183,7 @@ fn built_in_classifiers_are_valid_and_versioned() {
     assert_eq!(built_in().names().count(), set.names().count());
 }
 
-const DATA_DIGEST: &str = "2b834d0bd895";
+const DATA_DIGEST: &str = "5149c759bda9";
 
 #[test]
 fn every_example_has_its_version() {

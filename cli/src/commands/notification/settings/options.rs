@@ -44,7 +44,7 @@ impl OptionArgs {
     }
 
     pub(super) fn oauth(&self) -> Result<Option<OAuthRequest>, Failure> {
-        let token = self.oauth_refresh_token_file.as_deref().map(input::document).transpose()?;
+        let token = self.oauth_refresh_token_file.as_deref().map(input::text).transpose()?;
         let token = token.map(String::from_utf8).transpose().map_err(|_| {
             Failure::usage("--oauth-refresh-token-file: the file is not valid UTF-8")
         })?;

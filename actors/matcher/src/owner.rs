@@ -1,0 +1,66 @@
+//! Packages that own the files of other packages.
+
+use std::collections::{HashMap, HashSet};
+
+use kedge_artifact::advisory::AdvisorySource;
+use kedge_artifact::package::{Family, Package, PackageId};
+use kedge_artifact::sbom::Sbom;
+
+use crate::distro::DistroData;
+
+/// The package that installed another package's files.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Owner<'a> {
+    pub(crate) package: &'a Package,
+    pub(crate) role: OwnerRole,
+}
+
+/// What an owner's advisories say about the packages that it owns.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum OwnerRole {
+    /// The distribution patches the owner, so its advisories replace those of the owned packages.
+    Distribution,
+    /// A vendor built the owner, which is matched against NVD.
+    Vendor,
+    /// Nothing shows that the owner's advisories are complete. They only remove duplicates.
+    Installer,
+}
+
+impl Owner<'_> {
+    /// Returns true if the owner is checked in place of an owned package that cannot be.
+    pub(crate) fn is_substitute(self) -> bool {
+        self.role != OwnerRole::Installer
+    }
+}
+
+/// The owners in an SBOM.
+pub(crate) struct Owners<'a>(HashMap<&'a PackageId, Owner<'a>>);
+
+impl<'a> Owners<'a> {
+    pub(crate) fn of(
+        sbom: &'a Sbom,
+        distro: Option<&DistroData>,
+        source: &dyn AdvisorySource,
+    ) -> Self {
+        let role = |package: &Package| match distro {
+            _ if !package.kind.is_os() => OwnerRole::Installer,
+            Some(distro) if distro.is_vendor_build(package) => OwnerRole::Vendor,
+            Some(distro) if distro.is_untracked(package, source) => OwnerRole::Installer,
+            Some(_) | None => OwnerRole::Distribution,
+        };
+
+        // Few packages own others, so index only those.
+        let ids: HashSet<&PackageId> =
+            sbom.packages.iter().filter_map(|package| package.owned_by.as_ref()).collect();
+        let owning = sbom.packages.iter().filter(|it| !ids.is_empty() && ids.contains(&it.id));
+        Self(owning.map(|package| (&package.id, Owner { package, role: role(package) })).collect())
+    }
+
+    /// Returns the owner that affects a package's findings. Conda and Bitnami affect only those of
+    /// programs, because a library's own ecosystem has the better data.
+    pub(crate) fn of_package(&self, package: &Package) -> Option<Owner<'a>> {
+        let owner = *self.0.get(package.owned_by.as_ref()?)?;
+        let applies = owner.package.kind.is_os() || package.kind.family() == Family::Program;
+        (applies && !package.kind.is_os() && owner.package.id != package.id).then_some(owner)
+    }
+}
