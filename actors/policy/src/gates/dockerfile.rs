@@ -150,7 +150,8 @@ fn lines(rule: &Rule<'_>) -> Result<Option<Vec<(String, String)>>, CannotEvaluat
 fn parse(text: &str) -> Vec<(String, String)> {
     let mut instructions = Vec::new();
     let mut open = String::new();
-    for line in text.lines() {
+    let mut lines = text.lines();
+    while let Some(line) = lines.next() {
         let line = line.trim();
         // Docker ignores comments and empty lines even between continuation lines.
         if line.is_empty() || line.starts_with('#') {
@@ -162,10 +163,26 @@ fn parse(text: &str) -> Vec<(String, String)> {
         }
         open.push_str(line);
         push_instruction(&mut instructions, &open);
+
+        // The body of a here-document is data. Without its end, `<<` is probably an operator.
+        for end in here_document_ends(&open) {
+            let mut rest = lines.clone();
+            if rest.any(|line| line.trim_start_matches('\t') == end) {
+                lines = rest;
+            }
+        }
         open.clear();
     }
     push_instruction(&mut instructions, &open);
     instructions
+}
+
+/// Returns the delimiters of an instruction's here-documents: `EOF` for `<<EOF` and `<<-"EOF"`.
+fn here_document_ends(instruction: &str) -> impl Iterator<Item = &str> {
+    let words =
+        instruction.split_whitespace().map(|word| word.trim_start_matches(char::is_numeric));
+    let delimiters = words.filter_map(|word| word.strip_prefix("<<"));
+    delimiters.map(|word| word.trim_matches(['-', '"', '\''])).filter(|word| !word.is_empty())
 }
 
 fn push_instruction(instructions: &mut Vec<(String, String)>, line: &str) {
@@ -253,7 +270,9 @@ fn user_of_image(rule: &Rule<'_>) -> Result<Option<String>, CannotEvaluate> {
             "the Dockerfile's user is a variable; import the image with its configuration",
         ));
     }
-    Ok(Some(or_root(user)))
+
+    // The builder removes quotes and escapes, as a shell does.
+    Ok(Some(or_root(&user.replace(['"', '\'', '\\'], ""))))
 }
 
 /// Returns the user of the last build stage, or an empty text if only its base image could set one.

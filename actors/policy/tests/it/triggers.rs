@@ -520,6 +520,9 @@ fn without_a_configuration_the_user_of_the_last_stage_counts() {
         ("FROM node AS build\nUSER node\nFROM debian", true),
         ("FROM node AS build\nUSER node\nFROM --platform=linux/amd64 Build", false),
         ("FROM node\nFROM debian\nUSER app", false),
+        ("FROM debian\nUSER \"root\"", true),
+        ("FROM debian\nUSER root\nRUN <<EOF\nUSER app\nEOF", true),
+        ("FROM debian\nRUN echo $((1 <<2))\nUSER app", false),
     ] {
         image.dockerfile = Some((text.into(), DockerfileMode::Actual));
         let found = messages(&image, "dockerfile", "effective_user", "users=root;type=denylist");

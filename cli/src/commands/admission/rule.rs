@@ -226,6 +226,12 @@ async fn save(
             earlier.name
         ));
     }
+    if let Some(later) = stored.rules.get(index + 1).filter(|_| matches_everything(saved)) {
+        session.ui.warn(&format!(
+            "the rule matches every image, so rule {} and those after it never apply",
+            later.name
+        ));
+    }
     if saved.pins() && !known.rules.iter().any(AdmissionRule::pins) {
         session.ui.note(&format!(
             "pinning tags requires a mutating webhook; run: kedgectl admission renew {webhook} \
@@ -236,9 +242,10 @@ async fn save(
 }
 
 fn matches_everything(rule: &AdmissionRule) -> bool {
-    [&rule.namespaces, &rule.labels, &rule.service_accounts, &rule.images]
-        .iter()
-        .all(|it| it.is_empty())
+    let is_open =
+        |patterns: &&Vec<String>| patterns.is_empty() || patterns.iter().any(|it| it == "*");
+    rule.labels.is_empty()
+        && [&rule.namespaces, &rule.service_accounts, &rule.images].iter().all(is_open)
 }
 
 fn all(patterns: &[String]) -> String {
