@@ -1,7 +1,7 @@
 //! Identifies the distribution from `os-release(5)` (systemd) or older release files.
 
-use crate::limits::OS_RELEASE_BYTES_MAX;
-use crate::{CatalogResult, Cataloger, CatalogerInput, Reads, Want};
+use crate::limits::{MANIFEST_BYTES_MAX, OS_RELEASE_BYTES_MAX};
+use crate::{CatalogResult, Cataloger, CatalogerInput, Reads, Want, content_sets};
 use kedge_artifact::distro::Distro;
 use kedge_artifact::problem::Problem;
 
@@ -9,7 +9,7 @@ pub(crate) const CATALOGER: Cataloger = Cataloger {
     name: "distro",
     about: "Linux distribution: os-release and older release files",
     reads: Reads::Installed,
-    version: 1,
+    version: 2,
     endings: &[],
     wants,
     catalog,
@@ -36,6 +36,10 @@ pub const PRECEDENCE: &[&str] = &[
 const VALUE_BYTES_MAX: usize = 256;
 
 fn wants(path: &str, _mode: u32, _size: u64) -> Want {
+    if content_sets::is_manifest(path) {
+        return Want::Whole { bytes_max: MANIFEST_BYTES_MAX };
+    }
+
     // In some images, os-release is a link to one of several sibling files.
     let known = (path.starts_with("etc/") || path.starts_with("usr/lib/"))
         && (PRECEDENCE.contains(&path) || is_os_release(path));
@@ -47,6 +51,10 @@ fn is_os_release(path: &str) -> bool {
 }
 
 fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
+    if content_sets::is_manifest(file.path) {
+        return content_sets::catalog(file.bytes);
+    }
+
     let content = String::from_utf8_lossy(file.bytes);
     let name = file.path.rsplit('/').next().unwrap_or("");
     let distro = match name {

@@ -27,6 +27,7 @@ mod conan;
 mod conan_lock;
 mod conda;
 mod conda_environment;
+mod content_sets;
 mod cpan;
 mod cpan_snapshot;
 mod cpe;

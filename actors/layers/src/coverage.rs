@@ -364,8 +364,16 @@ fn outcome(item: &Item<'_>, cover: &Cover<'_>) -> (Option<Leftover>, bool) {
             if item.is_read && !has_any || cover.locks.cover(&project, place, declaration) {
                 return (None, false);
             }
-            let cause = "no lock file lists the dependencies of this manifest, so only dependencies \
-                 with exact versions were checked";
+            let cause = match cover.read_locks.contains(&(kind, item.root())) {
+                true => {
+                    "the lock file lacks dependencies of this manifest, of which only those with \
+                     exact versions were checked"
+                }
+                false => {
+                    "no lock file lists the dependencies of this manifest, so only dependencies \
+                     with exact versions were checked"
+                }
+            };
             let code =
                 if is_project && !needs { DEVELOPMENT_NOT_READ } else { "lock_file_missing" };
             return (item.leftover(code, is_project && needs, cause), is_project);

@@ -47,23 +47,40 @@ pub(crate) fn owners(
     owners
 }
 
-/// Returns the Bitnami component that installed a program. Components have no file list, but each has
-/// its own directory, and a program in a shared directory has the name of its component.
-pub(crate) fn of_bitnami(
+/// Returns the owner of a sighting. `listed` is the package whose file list has the file.
+pub(crate) fn owner_of(
     managed: &BTreeMap<Key, Package>,
-    program: &Sighting,
+    sighting: &Sighting,
+    listed: Option<&PackageId>,
 ) -> Option<PackageId> {
-    let inside = program.path.strip_prefix("opt/bitnami/")?;
-    let (directory, _) =
-        inside.split_once('/').filter(|_| program.package.kind == PackageKind::Binary)?;
+    let program = &sighting.package;
+    if program.kind != PackageKind::Binary {
+        return listed.cloned();
+    }
 
-    let component = |name: &str| {
-        let first =
-            (PackageKind::Bitnami, name.to_owned(), String::new(), String::new(), String::new());
-        let (_, package) = managed.range(first..).next()?;
-        (package.kind == PackageKind::Bitnami && package.name == name).then(|| package.id.clone())
+    let Some(listed) = listed else {
+        // Bitnami's components have no file list. Each has a directory, or a program of its name.
+        let (directory, _) = sighting.path.strip_prefix("opt/bitnami/")?.split_once('/')?;
+        let names = [program.name.as_str(), directory].into_iter();
+        let mut components = names.flat_map(|name| named(managed, PackageKind::Bitnami, name));
+        return components.next().map(|component| component.id.clone());
     };
-    component(&program.package.name).or_else(|| component(directory))
+
+    // Conda splits one installation into several packages, such as `python` and `libpython`.
+    let main =
+        named(managed, PackageKind::Conda, &program.name).find(|it| it.version == program.version);
+    let is_part = || managed.values().any(|it| it.kind == PackageKind::Conda && it.id == *listed);
+    Some(main.filter(|_| is_part()).map_or(listed, |main| &main.id).clone())
+}
+
+fn named<'a>(
+    managed: &'a BTreeMap<Key, Package>,
+    kind: PackageKind,
+    name: &'a str,
+) -> impl Iterator<Item = &'a Package> {
+    let first = (kind, name.to_owned(), String::new(), String::new(), String::new());
+    let packages = managed.range(first..).map(|(_, package)| package);
+    packages.take_while(move |package| package.kind == kind && package.name == name)
 }
 
 /// Kind, name and architecture of an owner.

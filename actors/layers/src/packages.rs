@@ -8,7 +8,7 @@ use crate::limits::PACKAGES_PER_LAYER_MAX;
 use crate::links::split;
 use crate::merged::{Key, Sighting, Sightings, add};
 use crate::numbers::NumberMap;
-use crate::owners::{of_bitnami, owners};
+use crate::owners::{owner_of, owners};
 use crate::package_notes;
 use crate::purls::os_purl;
 use crate::relations::{self, PackageFile};
@@ -64,8 +64,7 @@ impl<'a> Squash<'a> {
         self.report(leftovers);
         package_notes::remove_installed(&mut others, &merged, &owners);
         for sighting in others {
-            let owner = owners.get(&sighting.path).cloned();
-            let owner = owner.or_else(|| of_bitnami(&merged, &sighting));
+            let owner = owner_of(&merged, &sighting, owners.get(&sighting.path));
             join(&mut merged, &mut files, sighting, owner);
         }
         let relationships = self.relationships(&files, &databases, going_on);

@@ -31,7 +31,7 @@ pub fn names(package: &Package) -> BTreeSet<String> {
         let coordinates = java::coordinates(package);
         names.extend(coordinates.split_once(':').map(|(_, artifact)| artifact.to_owned()));
         names.insert(coordinates.into_owned());
-        names.extend(java::with_group(package));
+        names.extend(java::other_readings(package));
         names.extend(java::distribution(package).map(str::to_owned));
     }
     if let PackageDetails::Go { main: true, .. } = &package.details {

@@ -27,9 +27,20 @@ const ROLES: [&str; 14] = [
     "tools",
 ];
 
-/// Parts of the maintainer field of the distributions' own deb and APK packages, in lower case.
-const DISTRIBUTORS: [&str; 6] =
-    ["alpinelinux", "canonical", "chainguard", "debian", "ubuntu", "wolfi"];
+/// Mail domains of the distributions that use deb and APK packages.
+const DOMAINS: [&str; 8] = [
+    "alpinelinux.org",
+    "canonical.com",
+    "chainguard.dev",
+    "debian.net",
+    "debian.org",
+    "launchpad.net",
+    "ubuntu.com",
+    "wolfi.dev",
+];
+
+/// Names that only the distributions' own teams have.
+const DISTRIBUTORS: [&str; 3] = ["canonical", "debian", "ubuntu"];
 
 /// Parts of versions that only the distributions use.
 const DISTRIBUTION_MARKS: [&str; 2] = ["~bpo", "+dfsg"];
@@ -100,8 +111,18 @@ pub(crate) fn has_other_builder(package: &Package) -> bool {
     let maintainer = maintainer(package);
     matches!(package.kind, PackageKind::Deb | PackageKind::Apk)
         && !maintainer.is_empty()
-        && !has(&maintainer, &DISTRIBUTORS)
+        && !has(&maintainer, &DOMAINS)
         && !has(&package.version, &DISTRIBUTION_MARKS)
+        && !is_stable_update(&package.version)
+}
+
+/// Returns true for a version that Debian's release or security team assigned: `1.0-1+deb12u2`.
+fn is_stable_update(version: &str) -> bool {
+    let mut after_marks = version.split("deb").skip(1);
+    after_marks.any(|rest| {
+        rest.starts_with(char::is_numeric)
+            && rest.trim_start_matches(char::is_numeric).starts_with('u')
+    })
 }
 
 /// Returns true for Red Hat's build for a product on top of RHEL, such as OpenShift or Satellite.
@@ -130,6 +151,7 @@ fn is_packaged_by_its_project(package: &Package, maintainer: &str) -> bool {
     let mut words = without_host.split(|c: char| !c.is_ascii_alphabetic());
 
     has_other_builder(package)
+        && !has(maintainer, &DISTRIBUTORS)
         && project.len() >= PROJECT_BYTES_MIN
         && maintainer.contains(project)
         && words.any(|word| ROLES.iter().any(|role| word.ends_with(role)))

@@ -5,7 +5,6 @@ use crate::format::CycloneDx;
 use crate::xml::is_xml;
 use crate::{Document, DocumentInfo, Format, Loss, SbomError, read_document, syft, write};
 use kedge_artifact::package::{Package, PackageDetails};
-use kedge_artifact::problem::ProblemSeverity;
 use kedge_artifact::sbom::{RelationshipKind, Sbom};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -164,7 +163,7 @@ fn syft_losses(sbom: &Sbom) -> Vec<Loss> {
     let placed = |package: &Package| matches!(&package.details, PackageDetails::Java { classes, .. } if !classes.is_empty());
     let is_java = |package: &Package| matches!(package.details, PackageDetails::Java { .. });
     let developing = |package: &Package| package.development && !is_java(package);
-    let notes = sbom.problems.iter().filter(|it| it.severity == ProblemSeverity::Info).count();
+    let notes = sbom.problems.iter().filter(|it| !crate::syft::keeps(it)).count();
     vec![
         Loss::carried("analysis problems", sbom.problems.len() - notes),
         Loss::gone("analysis notes", notes),

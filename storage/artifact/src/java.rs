@@ -1,6 +1,6 @@
 //! Compares the words in Maven coordinates, Java packages and the names of archives.
 
-/// Code of the remark that an archive contains libraries without metadata.
+/// Code of the remark that an archive has classes of which the library is not certain.
 pub const CLASSES_NOT_IDENTIFIED: &str = "java_classes_not_identified";
 
 /// Words in group IDs that do not identify the publisher.

@@ -217,12 +217,26 @@ fn gemfile(text: &str, direct: &[crate::development::DirectDependency]) -> Decla
             _ => None,
         })
         .collect();
+
+    // Ruby decides whether a gem in a block or with a condition is installed.
+    let is_plain = |line: &&str| {
+        line.starts_with("gem") && !line.contains(" if ") && !line.contains(" unless ")
+    };
+    let plain_lines = text.lines().take_while(|line| !line.starts_with("=begin")).filter(is_plain);
+    let certain: std::collections::HashSet<&str> =
+        plain_lines.filter_map(|line| line.split(['"', '\'']).nth(1)).collect();
+
     for gem in direct {
         let name = gem.any_of[0].as_str();
         let version = versions.get(name).map(|version| version.trim_start_matches(['=', ' ']));
         let version = version.filter(|version| is_exact(version, 1));
         let pinned = version.and_then(|it| blank::with_purl(PackageKind::Gem, name, it, &[]));
-        declaration.add(name, usage_of(gem), pinned);
+        let is_conditional = !gem.development && !certain.contains(name);
+        declaration.add(
+            name,
+            if is_conditional { Usage::Conditional } else { usage_of(gem) },
+            pinned,
+        );
     }
     declaration
 }

@@ -46,12 +46,15 @@ pub(super) fn library(member: &[u8], content: &[u8], known: &[Package]) -> Optio
         _ => (group, artifact),
     };
 
-    // The library's own archive may have another artifact, such as `tomcat-catalina`.
-    let is_same = |package: &Package| {
-        package.name.rsplit(':').next() == Some(artifact)
-            || package.version.starts_with(version) && resembles(artifact, &package.name)
-    };
+    let is_same = |package: &Package| package.name.rsplit(':').next() == Some(artifact);
     listed(group, artifact, version).filter(|_| !known.iter().any(is_same))
+}
+
+/// Returns false for Tomcat's version file in `catalina.jar`, which is only a part of the embedded
+/// server.
+pub(super) fn is_whole(member: &[u8], classes: &[(&[u8], usize)]) -> bool {
+    !member.starts_with(b"org/apache/catalina/")
+        || classes.iter().any(|(directory, _)| directory.starts_with(b"org/apache/coyote"))
 }
 
 /// Returns the first word that consists of at least three numbers.

@@ -182,6 +182,9 @@ impl Walk {
         first: usize,
     ) {
         for member in &members.version_files {
+            if !bundled::is_whole(member.name, members.signs.classes()) {
+                continue;
+            }
             let content =
                 self.content(archive, member, place, bundled::VERSION_FILE_BYTES_MAX, true);
             let library =
@@ -397,6 +400,10 @@ impl Walk {
         match own {
             ArchiveIdentity::Stated(index) => itself = Some(index),
             ArchiveIdentity::Named(version) => {
+                if renamed::is_unconfirmed(&file, manifest, &classes) {
+                    let what = "the content does not confirm the name of the archive";
+                    self.problems.push(Problem::info(CLASSES_NOT_IDENTIFIED, place, what));
+                }
                 let origin = signs.origin(&file, manifest, classes);
                 packages.insert(0, named((&file, &version), origin, manifest, &locations));
                 itself = Some(0);

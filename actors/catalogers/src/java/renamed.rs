@@ -10,7 +10,10 @@
 use super::metadata::Manifest;
 use super::names::FileName;
 use super::origin;
-use kedge_artifact::java::{is_alike, resembles};
+use kedge_artifact::java::{is_organization, resembles, words};
+
+/// Minimum length of a checksum at the start of a name.
+const CHECKSUM_DIGITS_MIN: usize = 8;
 
 /// Maximum length of a top-level domain at the start of a group.
 const DOMAIN_BYTES_MAX: usize = 4;
@@ -25,26 +28,70 @@ pub(super) fn original(mut file: FileName, manifest: &Manifest, classes: &str) -
         return FileName::of_content(None, title);
     }
 
+    remove_decorations(&mut file, manifest);
+
     let is_package = is_java_package(&file.artifact, manifest, classes);
     if let Some((group, artifact)) = split_group(&file.artifact).filter(|_| !is_package) {
         (file.group, file.artifact) = (Some(group.to_owned()), artifact.to_owned());
         return file;
     }
 
-    let is_confirmed =
-        [classes, title, manifest.bundle()].iter().any(|text| resembles(&file.artifact, text));
-    let is_versioned_alike =
-        file.version.is_some() && file.version.as_deref() == manifest.version();
-    let is_kept = is_confirmed && (file.version.is_some() || title.contains(' '))
-        || is_versioned_alike && origin::of_project(classes, &file.artifact).is_some()
-        || manifest.version().is_none();
-    if is_kept {
+    let Some(stated) = stated_name(manifest, classes).filter(|it| *it != file.artifact) else {
         return file;
+    };
+
+    let is_shortened = stated.strip_prefix(&file.artifact).is_some_and(|it| it.starts_with('-'));
+    // The manifest omits Scala's version in `akka-actor_2.13`.
+    let has_scala_suffix = file.artifact.strip_prefix(stated).is_some_and(|it| it.starts_with('_'));
+    let is_extended = file.version.is_none() && file.artifact.contains(stated) && !has_scala_suffix;
+    let is_known = origin::of_project(classes, &file.artifact).is_some();
+    let is_related =
+        [classes, title, manifest.bundle()].iter().any(|it| resembles(&file.artifact, it));
+    let is_unrelated = !is_known && !is_related && manifest.version().is_some();
+
+    match is_shortened || is_extended || is_unrelated {
+        true => {
+            let mut renamed = FileName::of_content(None, stated);
+            renamed.version = file.version.filter(|_| !is_unrelated);
+            renamed
+        }
+        false => file,
+    }
+}
+
+/// Returns true if only the file name states the artifact, and it does not have Maven's form.
+pub(super) fn is_unconfirmed(file: &FileName, manifest: &Manifest, classes: &str) -> bool {
+    let is_stated = manifest.bundle().ends_with(&file.artifact)
+        || manifest.implementation_title.eq_ignore_ascii_case(&file.artifact)
+        || origin::only_artifact(classes) == Some(&file.artifact);
+    let is_of_tomcat = manifest.implementation_title.starts_with("Apache Tomcat");
+
+    file.version.is_none()
+        && file.group.is_none()
+        && !is_stated
+        && !is_of_tomcat
+        && !classes.is_empty()
+}
+
+/// Removes what caches and Dockerfiles add to a name: a checksum, `-latest` or `_VERSION`.
+fn remove_decorations(file: &mut FileName, manifest: &Manifest) {
+    let is_checksum = |word: &str| {
+        word.len() >= CHECKSUM_DIGITS_MIN && word.bytes().all(|byte| byte.is_ascii_hexdigit())
+    };
+    let mut name = file.artifact.as_str();
+
+    if let Some((_, rest)) = name.split_once(['-', '_']).filter(|(first, _)| is_checksum(first)) {
+        name = rest;
+    }
+    if file.version.is_none() {
+        let version = manifest.version().unwrap_or_default();
+        let before_version = name.strip_suffix(version).and_then(|it| it.strip_suffix('_'));
+        name = name.strip_suffix("-latest").or(before_version).unwrap_or(name);
     }
 
-    // A name without a version may also be shortened: `spring.jar` for `spring-webmvc`.
-    let stated = stated_name(manifest, classes);
-    stated.filter(|it| !is_confirmed || it.artifact.starts_with(&file.artifact)).unwrap_or(file)
+    if !name.is_empty() {
+        file.artifact = name.to_owned();
+    }
 }
 
 /// Returns true for an artifact that is named after its Java package, such as `org.eclipse.jgit`. A
@@ -65,15 +112,14 @@ pub(super) fn is_below(package: &str, parent: &str) -> bool {
 }
 
 /// Returns the name in the manifest, if the classes confirm it, or that of a known project.
-fn stated_name(manifest: &Manifest, classes: &str) -> Option<FileName> {
+fn stated_name<'m>(manifest: &'m Manifest, classes: &str) -> Option<&'m str> {
     let bundle = manifest.bundle().rsplit_once('.').filter(|(_, artifact)| artifact.contains('-'));
     let title = Some(manifest.implementation_title.as_str())
         .filter(|title| !title.contains(|c: char| c.is_uppercase() || c == '.'));
 
     let mut names = [bundle.map(|(_, artifact)| artifact), title].into_iter().flatten();
     let artifact = names.find(|name| origin::is_group(name) && resembles(name, classes));
-    let artifact = artifact.or_else(|| origin::only_artifact(classes))?;
-    Some(FileName::of_content(None, artifact))
+    artifact.or_else(|| origin::only_artifact(classes))
 }
 
 /// Splits a name that starts with a group.
@@ -90,7 +136,13 @@ fn split_group(name: &str) -> Option<(&str, &str)> {
     let repeats_project = |(group, artifact): &(&str, &str)| {
         let project = group.rsplit('.').next().unwrap_or_default();
         let first = artifact.split(['.', '-', '_']).next().unwrap_or_default();
-        is_domain(group) && (project.starts_with(first) || is_alike(project, first))
+        // `org.apache` alone is not a group, so `org.apache.thrift-libthrift` ends at the hyphen.
+        let is_short = words(group).filter(|word| !is_organization(word)).count() == 1;
+        // A group may have a hyphen too: `org.scala-lang.scala-library`.
+        let continues = artifact.split('.').skip(1).any(|it| it.starts_with(char::is_alphabetic));
+        is_domain(group)
+            && !continues
+            && (is_short || project.starts_with(first) || resembles(project, artifact))
     };
     // Old groups are a single word: `xerces.xercesImpl`, `commons-io.commons-io`.
     let has_group = |(group, artifact): &(&str, &str)| {
@@ -100,6 +152,7 @@ fn split_group(name: &str) -> Option<(&str, &str)> {
     (places('.').map(parts).find(restarts))
         .or_else(|| places('_').map(parts).next().filter(has_group))
         .or_else(|| places('-').map(parts).next().filter(repeats_project))
+        .or_else(|| places('-').map(parts).find(|(group, rest)| rest == group))
         .or_else(|| places('.').map(parts).next_back().filter(has_group))
 }
 

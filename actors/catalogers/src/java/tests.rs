@@ -599,11 +599,15 @@ fn names_that_build_tools_give_an_archive_keep_its_coordinates() {
         ("org.apache.kafka", "kafka-clients", "3.2.2", "org/apache/kafka/clients"),
         ("org.apache.kafka", "kafka_2.13", "3.2.2", "org/apache/kafka/server"),
         ("org.postgresql", "postgresql", "42.3.1", "org/postgresql"),
+        ("org.apache.thrift", "libthrift", "0.12.0", "org/apache/thrift"),
+        ("org.bouncycastle", "bcprov-jdk15on", "1.60", "org/bouncycastle"),
+        ("commons-lang", "commons-lang", "2.6", "org/apache/commons/lang"),
         ("com.h2database", "h2", "2.0.206", "org/h2"),
         ("org.springframework", "spring-core", "5.3.17", "org/springframework/core"),
     ] {
         let jar = with_classes(Jar::default(), classes, 2).end();
-        let mut names = vec![artifact.to_owned(), format!("processed_{artifact}")];
+        let mut names =
+            ["", "processed_", "0a1b2c3d-"].map(|it| format!("{it}{artifact}")).to_vec();
         names.extend([".", "_", "-"].map(|mark| format!("{group}{mark}{artifact}")));
 
         for name in names {
@@ -618,6 +622,11 @@ fn an_artifact_may_be_named_after_its_java_package() {
     let jar = with_classes(Jar::default(), "org/eclipse/jgit/api", 2).end();
 
     assert_eq!(listed(&read("org.eclipse.jgit-6.1.jar", &jar)), ["org.eclipse.jgit 6.1"]);
+    let plain = Jar::default().end();
+    assert_eq!(listed(&read("ant-antlr-1.10.jar", &plain)), ["ant-antlr 1.10"]);
+    let found = read("org.scala-lang.scala-library-2.13.6.jar", &plain);
+    assert_eq!(listed(&found), ["org.scala-lang:scala-library 2.13.6"]);
+
     let bundle = Jar::default().manifest("Bundle-SymbolicName: org.freemarker.freemarker").end();
     let found = read("org.freemarker.freemarker-2.3.jar", &bundle);
     assert_eq!(listed(&found), ["org.freemarker:freemarker 2.3"]);
@@ -631,7 +640,14 @@ fn the_content_names_an_archive_with_an_arbitrary_file_name() {
     let manifest = "Implementation-Title: spring-beans\r\nImplementation-Version: 5.3.17";
     let jar = with_classes(Jar::default().manifest(manifest), "org/springframework/beans", 2).end();
 
-    for name in ["lib.jar", "0a1b2c.jar", "spring.jar", "dependency-1.0.jar"] {
+    for name in [
+        "lib.jar",
+        "0a1b2c.jar",
+        "spring.jar",
+        "spring-5.3.17.jar",
+        "spring-beans-latest.jar",
+        "dependency-1.0.jar",
+    ] {
         assert_eq!(
             listed(&read(name, &jar)),
             ["org.springframework:spring-beans 5.3.17"],

@@ -9,9 +9,10 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// Shared modules that define no cataloger.
-const HELPERS: [&str; 20] = [
+const HELPERS: [&str; 21] = [
     "lib",
     "blank",
+    "content_sets",
     "cpe",
     "damaged",
     "declaration",

@@ -510,7 +510,7 @@ fn a_lock_file_that_lacks_a_dependency_is_a_gap() {
         ("Cargo.toml", "[dependencies]\nlog = '1'\n", "http = '2'", ("Cargo.lock", cargo_lock)),
         (
             "Gemfile",
-            "gem 'log'\ngem 'tzinfo-data', platforms: :windows\n",
+            "gem 'log'\ngem 'tzinfo-data', platforms: :windows\ngem 'wdm' if Gem.win_platform?\n",
             "gem 'http'",
             ("Gemfile.lock", gem_lock),
         ),
@@ -557,4 +557,40 @@ fn the_encoding_of_a_manifest_does_not_change_the_result() {
             assert_eq!(run(path, &bytes), run(path, text.as_bytes()), "{path}");
         }
     }
+}
+
+#[test]
+fn a_repository_of_a_layered_red_hat_product_is_a_gap() {
+    let run = |more: &str| {
+        let sets = format!(r#"{{"content_sets": ["rhel-9-for-x86_64-baseos-rpms", "{more}"]}}"#);
+        gaps(&analyze(&image(), &[("root/buildinfo/content_manifests/cli.json", &sets)]))
+    };
+
+    assert_eq!(run("ubi-9-for-x86_64-appstream-rpms"), NONE);
+    assert_eq!(run("rhocp-4.16-for-rhel-9"), ["layered_product rhocp-4.16-for-rhel-9"]);
+}
+
+#[test]
+fn the_programs_of_one_conda_or_bitnami_installation_have_one_owner() {
+    let program =
+        |text: &str| [b"\x7fELF\x02\x01\x01".as_slice(), &[0; 4096], text.as_bytes()].concat();
+    let record = |name: &str, file: &str| {
+        format!(r#"{{"name": "{name}", "version": "3.11.4", "build": "0", "files": ["{file}"]}}"#)
+    };
+
+    let mut layer = tar();
+    layer.file("opt/conda/conda-meta/python-3.11.4-0.json", record("python", "bin/python3.11"));
+    layer.file(
+        "opt/conda/conda-meta/libpython-3.11.4-0.json",
+        record("libpython", "lib/libpython3.11.so"),
+    );
+    layer.file("opt/conda/lib/libpython3.11.so", program("\x003.11.4\0"));
+    layer.file("opt/bitnami/.bitnami_components.json", r#"{"airflow": {"version": "2.0.0-1"}}"#);
+    layer.file("opt/bitnami/airflow/lib/libpython3.12.so", program("\x003.12.1\0"));
+    let sbom = analyze_layer(&image(), &layer);
+
+    let name_of = |id| sbom.packages.iter().find(|it| it.id == id).unwrap().name.as_str();
+    let owners: Vec<&str> =
+        sbom.packages.iter().filter_map(|it| it.owned_by.clone()).map(name_of).collect();
+    assert_eq!(owners, ["python", "airflow"]);
 }

@@ -39,17 +39,25 @@ pub(super) fn plan<'a>(package: &'a Package, _: &'a Context<'a>) -> Plan<'a> {
     if super::lacks_version(package) {
         return Plan::skipped(package, name, without_version(package));
     }
-    let others = [distribution(package).map(Cow::Borrowed), with_group(package).map(Cow::Owned)];
-    let names = [name].into_iter().chain(others.into_iter().flatten());
+    let others = other_readings(package).into_iter().map(Cow::Owned);
+    let names = [name].into_iter().chain(distribution(package).map(Cow::Borrowed)).chain(others);
     Plan::of(names.filter_map(|name| ecosystem_lookup(package, name, &package.version)).collect())
 }
 
-/// Reads a name such as `org.yaml.snakeyaml` as group and artifact. If the name is also the Java
-/// package of the classes, the cataloger cannot tell whether a build tool has added the group.
-pub(crate) fn with_group(package: &Package) -> Option<String> {
-    let PackageDetails::Java { artifact, classes, .. } = &package.details else { return None };
-    let (group, artifact) = artifact.rsplit_once('.').filter(|_| !classes.is_empty())?;
-    group.contains('.').then(|| format!("{group}:{artifact}"))
+/// Returns other ways to read a file name that may start with a group. The cataloger cannot tell
+/// where the group ends in `org.yaml.snakeyaml` or `com.sun.xml.bind-jaxb-impl`.
+pub(crate) fn other_readings(package: &Package) -> Vec<String> {
+    let PackageDetails::Java { group, artifact, classes, .. } = &package.details else {
+        return Vec::new();
+    };
+    let whole = group.as_ref().map(|group| format!("{group}.{artifact}"));
+    let is_in_path = |name: &String| package.locations.iter().any(|it| it.path.contains(name));
+    let name = whole.filter(is_in_path).unwrap_or_else(|| artifact.clone());
+
+    let readings = [name.rsplit_once('.'), name.split_once('-')].into_iter().flatten();
+    let readings = readings.filter(|(group, _)| group.contains('.') && !classes.is_empty());
+    let names = readings.map(|(group, artifact)| format!("{group}:{artifact}"));
+    names.filter(|name| *name != package.name).collect()
 }
 
 /// Returns a remark if there are archives whose content does not confirm their name and version.
@@ -58,7 +66,13 @@ pub(crate) fn unidentified(sbom: &Sbom) -> Option<Problem> {
     let paths = unnamed.map(|it| it.locations.first().map_or(&it.name, |location| &location.path));
     let mixed = sbom.problems.iter().filter(|problem| problem.code == CLASSES_NOT_IDENTIFIED);
 
-    let paths: BTreeSet<&String> = paths.chain(mixed.map(|problem| &problem.place)).collect();
+    let mut paths: BTreeSet<&String> = paths.chain(mixed.map(|problem| &problem.place)).collect();
+    if !paths.is_empty() {
+        let is_covered = |it: &&Package| it.owned_by.is_some() || is_of_runtime(it);
+        for location in sbom.packages.iter().filter(is_covered).flat_map(|it| &it.locations) {
+            paths.remove(&location.path);
+        }
+    }
     let path = paths.first()?;
 
     let subject = match paths.len() - 1 {
@@ -73,12 +87,15 @@ fn is_unidentified(package: &Package) -> bool {
     let PackageDetails::Java { group, artifact, classes, .. } = &package.details else {
         return false;
     };
-    // The runtime's advisories cover its own archives.
-    let first_word = classes.split('.').next().unwrap_or_default();
-    let is_of_runtime = ["java", "jdk", "sun"].contains(&first_word);
     let is_named = !package.version.is_empty() && (group.is_some() || resembles(artifact, classes));
 
-    !classes.is_empty() && !is_named && !is_of_runtime && package.owned_by.is_none()
+    !classes.is_empty() && !is_named
+}
+
+/// Returns true for an archive of a Java runtime, whose advisories cover it.
+fn is_of_runtime(package: &Package) -> bool {
+    let PackageDetails::Java { classes, .. } = &package.details else { return false };
+    ["java", "jdk", "sun"].contains(&classes.split('.').next().unwrap_or_default())
 }
 
 /// Returns what a finding assumes about one of Red Hat's builds, and nothing for other packages.

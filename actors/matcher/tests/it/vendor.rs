@@ -102,6 +102,7 @@ fn a_package_hides_its_programs_only_if_the_distribution_is_known_to_cover_it() 
     };
 
     assert_eq!(run("gateway", "Acme <ops@example.com>"), ["CVE-new server"]);
+    assert_eq!(run("gateway", "<root@debian>"), ["CVE-new server"]);
     assert_eq!(run("gateway", "A <a@debian.org>"), [""; 0]);
     assert_eq!(run("tool", "A <a@example.com>"), ["CVE-distro tool"]);
 }

@@ -10,6 +10,11 @@ pub(super) use metadata::has_metadata;
 pub(super) use read::from_bytes;
 pub(super) use write::to_bytes;
 
+/// Returns true for a gap, and for a remark that is a gap if development packages are checked.
+pub(super) fn keeps(problem: &kedge_artifact::problem::Problem) -> bool {
+    problem.is_gap() || problem.code.starts_with("development_")
+}
+
 /// The content of `descriptor.configuration`, which Syft's schema leaves to the tool.
 #[derive(serde::Serialize, serde::Deserialize)]
 #[serde(rename_all = "camelCase")]

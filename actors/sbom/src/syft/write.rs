@@ -9,7 +9,6 @@ use crate::{DocumentInfo, licenses};
 use kedge_artifact::distro::Distro;
 use kedge_artifact::go::GoCode;
 use kedge_artifact::package::{Package, PackageDetails};
-use kedge_artifact::problem::ProblemSeverity;
 use kedge_artifact::sbom::{Sbom, Target, TargetKind};
 use serde::Serialize;
 use serde_json::value::RawValue;
@@ -160,7 +159,7 @@ pub(crate) fn to_bytes(sbom: &Sbom, info: &DocumentInfo) -> Vec<u8> {
     // Omit binaries that OS packages own, as Syft does.
     let owned_binaries = OwnedBinaries::of(sbom);
     let mut kedge_problems = sbom.problems.clone();
-    kedge_problems.retain(|problem| problem.severity != ProblemSeverity::Info);
+    kedge_problems.retain(super::keeps);
     let kedge_packages = supplements(sbom, &owned_binaries);
     let has_configuration = !kedge_problems.is_empty() || !kedge_packages.is_empty();
     let document = SyftDocument {
