@@ -164,7 +164,7 @@ pub fn dpkg_status(packages: &[(&str, &str, &str)]) -> String {
     let stanza = |(name, version, source): &(&str, &str, &str)| {
         let source = if source.is_empty() { String::new() } else { format!("Source: {source}\n") };
         format!(
-            "Package: {name}\nStatus: install ok installed\nArchitecture: amd64\n{source}Version: {version}\nMaintainer: Test <test@example.com>\nDescription: a package\n"
+            "Package: {name}\nStatus: install ok installed\nArchitecture: amd64\n{source}Version: {version}\nMaintainer: Debian QA Group <packages@qa.debian.org>\nDescription: a package\n"
         )
     };
     packages.iter().map(stanza).collect::<Vec<_>>().join("\n")
