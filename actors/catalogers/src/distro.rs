@@ -52,7 +52,7 @@ fn is_os_release(path: &str) -> bool {
 
 fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
     if content_sets::is_manifest(file.path) {
-        return content_sets::catalog(file.bytes);
+        return content_sets::catalog(file);
     }
 
     let content = String::from_utf8_lossy(file.bytes);

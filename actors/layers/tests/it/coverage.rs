@@ -568,6 +568,7 @@ fn a_repository_of_a_layered_red_hat_product_is_a_gap() {
 
     assert_eq!(run("ubi-9-for-x86_64-appstream-rpms"), NONE);
     assert_eq!(run("rhocp-4.16-for-rhel-9"), ["layered_product rhocp-4.16-for-rhel-9"]);
+    assert_eq!(run("\""), ["layered_product /root/buildinfo/content_manifests/cli.json"]);
 }
 
 #[test]
