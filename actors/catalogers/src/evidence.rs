@@ -109,7 +109,7 @@ pub static EVIDENCE: &[Evidence] = {
         other(Role::PackageLoader, &[".pnp.cjs", ".pnp.js"],
             "add `--catalogers +declared` to read the project's yarn.lock"),
 
-        manifest(K::Python, Beside, &["pyproject.toml"], "run `uv lock` or `poetry lock`"),
+        manifest(K::Python, Beside, &["pyproject.toml"], "run `uv lock`, `poetry lock` or `pdm lock`"),
         manifest(K::Python, Beside, &["Pipfile"], "run `pipenv lock`"),
         manifest(K::Python, Beside, &["setup.py", "setup.cfg"], "run `pip-compile`"),
         manifest(K::Python, Beside, &["requirements*.in", "*requirements.in", "requirements/*.in"],

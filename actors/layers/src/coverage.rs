@@ -352,6 +352,26 @@ fn is_unsupported(os: &str) -> bool {
     matches!(os, "windows" | "freebsd" | "netbsd" | "openbsd" | "solaris" | "illumos" | "darwin")
 }
 
+/// Explains why no lock file covers a manifest.
+fn why_uncovered(
+    project: &Project<'_>,
+    declaration: Option<&Declaration>,
+    cover: &Cover<'_>,
+) -> String {
+    if !cover.read_locks.contains(&(project.kind, project.root)) {
+        let cause = "no lock file lists the dependencies of this manifest, so only dependencies \
+                     with exact versions were checked";
+        return cause.to_owned();
+    }
+
+    let stale = declaration.and_then(|it| cover.locks.first_stale(project, it));
+    let example = stale.map(|name| format!(" ({name})")).unwrap_or_default();
+    format!(
+        "the lock file lacks dependencies of this manifest{example}, of which only those with exact \
+         versions were checked"
+    )
+}
+
 /// Returns the leftover of an item, if any, and whether its declared packages are used.
 fn outcome(item: &Item<'_>, cover: &Cover<'_>) -> (Option<Leftover>, bool) {
     let is_project = cover.is_project;
@@ -364,19 +384,10 @@ fn outcome(item: &Item<'_>, cover: &Cover<'_>) -> (Option<Leftover>, bool) {
             if item.is_read && !has_any || cover.locks.cover(&project, place, declaration) {
                 return (None, false);
             }
-            let cause = match cover.read_locks.contains(&(kind, item.root())) {
-                true => {
-                    "the lock file lacks dependencies of this manifest, of which only those with \
-                     exact versions were checked"
-                }
-                false => {
-                    "no lock file lists the dependencies of this manifest, so only dependencies \
-                     with exact versions were checked"
-                }
-            };
+            let cause = why_uncovered(&project, declaration, cover);
             let code =
                 if is_project && !needs { DEVELOPMENT_NOT_READ } else { "lock_file_missing" };
-            return (item.leftover(code, is_project && needs, cause), is_project);
+            return (item.leftover(code, is_project && needs, &cause), is_project);
         }
         Role::Assembly => {
             let is_listed = upward(split(&item.path).0).any(|at| cover.assembly_lists.contains(at));

@@ -15,8 +15,8 @@ pub(crate) struct Locks {
     locked: BTreeMap<(PackageKind, String), bool>,
     /// Lock files that list the dependencies of all subprojects.
     locked_trees: HashSet<(PackageKind, String)>,
-    /// Versions by kind, directory and normalized name.
-    packages: HashMap<(PackageKind, String, String), Vec<(String, Listing)>>,
+    /// Packages by kind, directory and normalized name.
+    packages: HashMap<(PackageKind, String, String), Vec<Listed>>,
     /// Directories with a runtime requirements file, from which `setup.py` often reads its
     /// dependencies.
     with_requirements: HashSet<String>,
@@ -24,6 +24,23 @@ pub(crate) struct Locks {
     projects: HashSet<(PackageKind, String)>,
     /// Names that a lock file accounts for without a package, by kind and directory.
     names: HashSet<(PackageKind, String, String)>,
+}
+
+struct Listed {
+    version: String,
+    listing: Listing,
+    is_development: bool,
+}
+
+impl Listed {
+    /// Returns true if this is the runtime dependency that a manifest asks for.
+    fn serves(&self, kind: PackageKind, pin: Option<&str>) -> bool {
+        // NuGet's version is a minimum, and npm and Gradle projects often override theirs.
+        let is_binding = !matches!(kind, PackageKind::Nuget | PackageKind::Npm | PackageKind::Java);
+        let pin = pin.filter(|_| is_binding && self.listing == Listing::LockFile);
+
+        !self.is_development && pin.is_none_or(|pin| is_same_release(pin, &self.version))
+    }
 }
 
 /// The source of a package, which determines whether projects in subdirectories use it.
@@ -79,6 +96,18 @@ fn is_same_version(a: &str, b: &str) -> bool {
     a == b
 }
 
+/// Compares only the release numbers: lock files add a platform or spell a suffix in their own way.
+fn is_same_release(a: &str, b: &str) -> bool {
+    let [a, b] = [a, b].map(|version| {
+        let mut numbers =
+            version.trim_start_matches('v').split(|c: char| !c.is_ascii_digit() && c != '.');
+        numbers.next().unwrap_or_default().trim_end_matches('.')
+    });
+
+    // A branch or a commit cannot be compared.
+    a.is_empty() || b.is_empty() || is_same_version(a, b)
+}
+
 impl Locks {
     /// Records the packages that lock files list or that are installed.
     pub(crate) fn add_packages(&mut self, sightings: &[Sighting]) {
@@ -99,7 +128,9 @@ impl Locks {
                     self.with_requirements.insert(project.to_owned());
                 }
                 let key = (package.kind, project.to_owned(), normalized(&package.name));
-                self.packages.entry(key).or_default().push((package.version.clone(), listing));
+                let version = package.version.clone();
+                let listed = Listed { version, listing, is_development: package.development };
+                self.packages.entry(key).or_default().push(listed);
             }
         }
     }
@@ -124,9 +155,11 @@ impl Locks {
         self.projects.insert((kind, normalized(name)));
     }
 
-    /// Returns true if the project in `root` itself locks or installs some version of the package.
+    /// Returns true if the project in `root` itself locks or installs the package.
     pub(crate) fn is_listed_in(&self, root: &str, package: &Package) -> bool {
-        self.packages.contains_key(&(package.kind, root.to_owned(), normalized(&package.name)))
+        let listed = self.packages.get(&(package.kind, root.to_owned(), normalized(&package.name)));
+        let pin = Some(package.version.as_str());
+        listed.into_iter().flatten().any(|it| package.development || it.serves(package.kind, pin))
     }
 
     /// Returns true if the package is locked or installed for the project. A package from a parent
@@ -135,7 +168,7 @@ impl Locks {
         let name = normalized(name);
         upward(project.root).any(|at| {
             let known = self.packages.get(&(project.kind, at.to_owned(), name.clone()));
-            known.into_iter().flatten().any(|(version, listing)| {
+            known.into_iter().flatten().any(|Listed { version, listing, .. }| {
                 let is_shared = *listing == Listing::Installed
                     || *listing == Listing::LockFile && project.is_member;
                 at == project.root
@@ -155,12 +188,17 @@ impl Locks {
         let Project { kind, root, .. } = *project;
         let lock = |directory: &str| self.locked.get(&(kind, directory.to_owned()));
         let is_locked_above = upward(root).any(|at| lock(at).is_some());
+
+        // An incomplete lock file has its own gap.
+        let is_compared =
+            kind != PackageKind::Npm && place == LockPlace::Beside && lock(root) == Some(&true);
+        if is_compared && declaration.is_some_and(|it| self.first_stale(project, it).is_some()) {
+            return false;
+        }
+
         let is_in_place = match place {
-            // An incomplete lock file has its own gap.
             LockPlace::Beside => {
-                let is_current =
-                    || kind != PackageKind::Npm && !self.is_stale(project, declaration);
-                lock(root).is_some_and(|is_complete| !is_complete || is_current())
+                lock(root).is_some_and(|is_complete| !is_complete || kind != PackageKind::Npm)
                     || upward(root).any(|at| self.locked_trees.contains(&(kind, at.to_owned())))
             }
             LockPlace::Above => is_locked_above,
@@ -182,24 +220,41 @@ impl Locks {
         }
     }
 
-    /// Returns true if the manifest needs a package that the lock file beside it does not list.
-    fn is_stale(&self, project: &Project<'_>, declaration: Option<&Declaration>) -> bool {
+    /// Returns a dependency that the lock file beside the manifest lacks, has in another version than
+    /// the manifest pins, or has only for development.
+    pub(crate) fn first_stale<'d>(
+        &self,
+        project: &Project<'_>,
+        declaration: &'d Declaration,
+    ) -> Option<&'d String> {
         // Gradle refuses to build with a stale lock file, and does not lock unused constraints.
-        let declaration = declaration.filter(|_| project.kind != PackageKind::Java);
-        let Some(declaration) = declaration else { return false };
-        let is_pinned = |name: &String| declaration.pinned.iter().any(|it| it.name == *name);
+        if project.kind == PackageKind::Java {
+            return None;
+        }
 
-        // A Composer package can replace others, and a .NET framework can provide them,
-        // so only a pinned package is certain to be listed there.
-        let may_be_virtual = matches!(project.kind, PackageKind::Composer | PackageKind::Nuget);
-        let mut names = declaration.required.iter().filter(|it| !may_be_virtual || is_pinned(it));
+        let pins = declaration.pinned.iter().filter(|it| !it.development);
+        let pins: HashMap<&String, &str> = pins.map(|it| (&it.name, it.version.as_str())).collect();
 
-        names.any(|name| {
-            let key = (project.kind, project.root.to_owned(), normalized(name));
-            !self.names.contains(&key)
-                && !self.projects.contains(&(project.kind, key.2))
-                && !self.provides(project, name, None)
-        })
+        declaration
+            .required
+            .iter()
+            .find(|name| self.is_stale(project, name, pins.get(name).copied()))
+    }
+
+    fn is_stale(&self, project: &Project<'_>, name: &str, pin: Option<&str>) -> bool {
+        let key = (project.kind, project.root.to_owned(), normalized(name));
+        let is_nuget = project.kind == PackageKind::Nuget;
+
+        // A .NET framework can provide a package, so only a pinned one is certain to be listed.
+        if is_nuget && pin.is_none() || self.projects.contains(&(project.kind, key.2.clone())) {
+            return false;
+        }
+
+        let Some(listed) = self.packages.get(&key) else {
+            return !self.names.contains(&key) && !self.provides(project, name, None);
+        };
+
+        !listed.iter().any(|it| it.serves(project.kind, pin))
     }
 
     /// Returns true if a directory below `root` has a lock file.

@@ -232,11 +232,13 @@ pub(crate) async fn images(
     let client = session.client()?;
     let (mut rows, mut page) = (Vec::new(), Some(1));
     let mut looked_at = LookedAt::default();
+    let mut warnings = BTreeSet::new();
     while page.is_some() {
         let vulnerability_id = id.map(str::to_owned);
         let query = QueryByVulnerabilityQuery { vulnerability_id, page, ..choice.clone() };
         let found = images_page(session, &client, query).await?;
         rows.extend(found.images);
+        warnings.extend(found.warnings);
         (page, looked_at) = (next_page(&found.next_page)?, found.looked_at);
     }
     let columns: [Column<VulnerableImage>; 8] = [
@@ -282,6 +284,9 @@ pub(crate) async fn images(
         });
     }
     report_index_coverage(session, looked_at);
+    for warning in &warnings {
+        session.ui.warn(warning);
+    }
     Ok(())
 }
 

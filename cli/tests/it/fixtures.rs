@@ -22,13 +22,13 @@ const FILES: [(&str, &str); 3] = [
     ),
 ];
 
-fn put(root: &Path, path: &str, content: impl AsRef<[u8]>) {
+pub(crate) fn put(root: &Path, path: &str, content: impl AsRef<[u8]>) {
     let path = root.join(path);
     fs::create_dir_all(path.parent().unwrap()).unwrap();
     fs::write(path, content).unwrap();
 }
 
-fn tar(files: &[(&str, &[u8])]) -> Vec<u8> {
+pub(crate) fn tar(files: &[(&str, &[u8])]) -> Vec<u8> {
     let mut archive = tar::Builder::new(Vec::new());
     for (path, content) in files {
         let mut header = tar::Header::new_ustar();
@@ -44,7 +44,7 @@ fn layer() -> Vec<u8> {
     tar(&FILES.map(|(path, content)| (path, content.as_bytes())))
 }
 
-fn config(layer: &[u8]) -> Vec<u8> {
+pub(crate) fn config(layer: &[u8]) -> Vec<u8> {
     let config = json!({
         "architecture": "amd64", "os": "linux", "created": "2026-01-01T00:00:00Z",
         "config": {"Cmd": ["/bin/sh"]},

@@ -15,6 +15,7 @@ mod fixtures;
 mod help;
 mod image_vuln;
 mod install;
+mod invariance;
 mod kernel_headers;
 mod local;
 mod matching;

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use std::fs;
 
 /// A home whose data has a record for each `(ecosystem, package, ID)`, affecting all versions.
-fn home(records: &[(&str, &str, &str)]) -> Home {
+pub(crate) fn home(records: &[(&str, &str, &str)]) -> Home {
     let home = Home::new();
     let mirror = home.path("mirror");
     fixtures::mirror(&mirror);

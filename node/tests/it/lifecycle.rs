@@ -220,5 +220,12 @@ async fn at_the_disk_reserve_the_cache_shrinks_and_gates_work() {
     let digest = image["image_digest"].as_str().unwrap();
     let path = format!("/v2/images/{digest}/check?tag={tag}&policy_id=signed");
     assert_eq!(node.client_of(&full).get(&path).await.ok()["evaluations"][0]["status"], "fail");
+
+    for list in
+        ["assets?verdict=stop", "findings", "query/images/by-vulnerability?vulnerability_id=CVE-1"]
+    {
+        let page = node.client_of(&full).get(&format!("/kedge/v1/{list}")).await.ok();
+        assert!(page["warnings"].to_string().contains("may be out of date"), "{list}: {page}");
+    }
     full.stop().await.unwrap();
 }

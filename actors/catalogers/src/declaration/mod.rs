@@ -191,6 +191,10 @@ fn composer(text: &str) -> Declaration {
             let name = &name.to_ascii_lowercase();
             // `php` and `ext-json` are requirements on the platform.
             let Some((namespace, bare)) = name.split_once('/') else { continue };
+            if ["replace", "provide"].iter().any(|list| manifest[list].get(name).is_some()) {
+                continue;
+            }
+
             let version = version.as_str().unwrap_or_default().trim_start_matches(['=', 'v']);
             let kind = PackageKind::Composer;
             let listed = ListedPackage { kind, namespace, bare, name, version, qualifiers: &[] };

@@ -3,6 +3,7 @@
 use super::{Declaration, Usage, is_exact, table, version_of};
 use crate::development::is_development_file_name;
 use crate::python::{listed, pinned_requirement, requirement_name};
+use std::collections::HashSet;
 use toml::{Table, Value};
 
 /// Adds a PEP 508 requirement.
@@ -64,7 +65,21 @@ pub(super) fn pyproject(manifest: &Table) -> Declaration {
         let dependencies = group.get("dependencies").and_then(Value::as_table);
         add_table(&mut declaration, dependencies, usage_of_group(name));
     }
+
+    let overridden = overridden(manifest);
     declaration
+        .pinned
+        .retain(|it| requirement_name(&it.name).is_none_or(|name| !overridden.contains(&name)));
+    declaration
+}
+
+/// Returns the packages for which uv or PDM installs another version than the project pins.
+fn overridden(manifest: &Table) -> HashSet<String> {
+    let of_uv = table(manifest, &["tool", "uv"]).and_then(|it| it.get("override-dependencies"));
+    let of_uv = of_uv.and_then(Value::as_array).into_iter().flatten().filter_map(Value::as_str);
+    let of_pdm = table(manifest, &["tool", "pdm", "resolution", "overrides"]).into_iter().flatten();
+
+    of_uv.chain(of_pdm.map(|(name, _)| name.as_str())).filter_map(requirement_name).collect()
 }
 
 /// Classifies an extra or group by its name: `test` is for development, but `postgres` is not.

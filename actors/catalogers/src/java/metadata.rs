@@ -60,6 +60,7 @@ pub(super) struct Manifest {
     pub(super) symbolic_name: String,
     /// `Weave-Classes`: the classes that a module of a monitoring agent instruments.
     pub(super) woven_classes: String,
+    pub(super) main_class: String,
 }
 
 /// Parses the main section (JAR File Specification, "Manifest Specification"): name-value pairs. A
@@ -86,7 +87,22 @@ pub(super) fn manifest(bytes: &[u8]) -> Manifest {
     if let Some((name, value)) = pending {
         manifest.set(&name, value);
     }
+
+    if manifest.bundle().starts_with("derby") {
+        manifest.bundle_version = derby_release(&manifest.bundle_version).unwrap_or_default();
+    }
     manifest
+}
+
+/// Derby's bundle `10.14.2000000.1828579` is its release 10.14.2.0: the third number holds two.
+fn derby_release(bundle_version: &str) -> Option<String> {
+    const FIX_PACK: u32 = 1_000_000;
+
+    let mut parts = bundle_version.split('.');
+    let (major, minor) = (parts.next()?, parts.next()?);
+    let maintenance: u32 = parts.next()?.parse().ok()?;
+
+    Some(format!("{major}.{minor}.{}.{}", maintenance / FIX_PACK, maintenance % FIX_PACK))
 }
 
 impl Manifest {
@@ -101,6 +117,7 @@ impl Manifest {
             ("Implementation-Title", &mut self.implementation_title),
             ("Bundle-SymbolicName", &mut self.symbolic_name),
             ("Weave-Classes", &mut self.woven_classes),
+            ("Main-Class", &mut self.main_class),
         ];
         for (known, slot) in slots {
             if name.eq_ignore_ascii_case(known) {

@@ -21,6 +21,7 @@
 mod bundled;
 pub(super) mod gradle;
 mod identity;
+mod libraries;
 mod limits;
 mod metadata;
 mod names;
@@ -57,7 +58,7 @@ pub(super) const CATALOGER: Cataloger = Cataloger {
     name: "java",
     about: "Java archives, including nested ones: jar, war, ear",
     reads: Reads::Installed,
-    version: 5,
+    version: 6,
     endings: &[".jar", ".war", ".ear", ".par", ".sar", ".nar", ".jpi", ".hpi", ".kar", ".lpkg"],
     wants,
     catalog,
@@ -158,7 +159,7 @@ impl Walk {
         let coordinates = self.coordinates(&archive, &interesting, place);
         let manifest = manifest.unwrap_or_default();
         let itself = self.identify(place, depth, coordinates, &manifest, &interesting.signs);
-        self.add_bundled(&archive, &interesting, (place, depth), itself.first);
+        self.add_bundled(&archive, &interesting, &manifest, (place, depth), &itself);
         let itself = self.record_nesting(outer, itself);
         if !interesting.nested.is_empty() && depth == NESTING_MAX {
             self.degraded(
@@ -170,40 +171,6 @@ impl Walk {
         }
         for member in &interesting.nested {
             self.nested(&archive, member, place, depth, itself);
-        }
-    }
-
-    /// Adds the libraries that the archive contains without metadata. Its packages start at `first`.
-    fn add_bundled(
-        &mut self,
-        archive: &Archive<'_>,
-        members: &RelevantMembers<'_>,
-        (place, depth): (&str, usize),
-        first: usize,
-    ) {
-        for member in &members.version_files {
-            if !bundled::is_whole(member.name, members.signs.classes()) {
-                continue;
-            }
-            let content =
-                self.content(archive, member, place, bundled::VERSION_FILE_BYTES_MAX, true);
-            let library =
-                content.and_then(|it| bundled::library(member.name, &it, &self.packages[first..]));
-            let library = library.filter(|_| self.packages.len() < PACKAGES_MAX);
-            self.packages
-                .extend(library.map(|it| Package { locations: locations(place, depth), ..it }));
-        }
-
-        let packages = &self.packages[first..];
-        if packages.len() < 2 {
-            return;
-        }
-
-        let names = bundled::unidentified(members.signs.classes(), packages);
-        if !names.is_empty() {
-            let what =
-                format!("the archive has classes of unknown libraries: {}", names.join(", "));
-            self.problems.push(Problem::info(CLASSES_NOT_IDENTIFIED, place, what));
         }
     }
 
@@ -380,9 +347,10 @@ impl Walk {
         let mut file = names::parse(place);
         let mut own = itself(&file, &coordinates, manifest);
         let mut classes = String::new();
+        let library = signs.only_library();
         if !matches!(own, ArchiveIdentity::Stated(_)) {
             classes = signs.package_of_classes();
-            file = renamed::original(file, manifest, &classes);
+            file = renamed::original(file, manifest, &classes, library);
             own = itself(&file, &coordinates, manifest);
         }
 
@@ -400,7 +368,7 @@ impl Walk {
         match own {
             ArchiveIdentity::Stated(index) => itself = Some(index),
             ArchiveIdentity::Named(version) => {
-                if renamed::is_unconfirmed(&file, manifest, &classes) {
+                if renamed::is_unconfirmed(&file, manifest, &classes, library) {
                     let what = "the content does not confirm the name of the archive";
                     self.problems.push(Problem::info(CLASSES_NOT_IDENTIFIED, place, what));
                 }

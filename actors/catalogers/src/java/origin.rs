@@ -18,6 +18,7 @@
 //! archive, the Java package of its classes is recorded. This marks the group as inferred, so the
 //! matcher also looks up advisories by artifact name.
 
+use super::libraries::Library;
 use super::limits::{CLASS_PACKAGE_DEPTH_MAX, NAME_BYTES_MAX};
 use super::metadata::Manifest;
 use super::names::FileName;
@@ -140,6 +141,12 @@ impl<'a> MemberEvidence<'a> {
         &self.classes
     }
 
+    /// Returns the known library whose classes the archive has, unless it has those of several.
+    pub(super) fn only_library(&self) -> Option<Library> {
+        let libraries = Library::all_in(&self.classes);
+        libraries.first().copied().filter(|_| libraries.len() == 1)
+    }
+
     /// Infers the origin from the most reliable evidence available.
     pub(super) fn origin(
         &self,
@@ -154,6 +161,7 @@ impl<'a> MemberEvidence<'a> {
         let group = file.group.as_deref().or(tomcat.map(|(group, _)| group));
         let group =
             group.or_else(|| of_vendor(manifest, file)).or_else(|| of_bundle(manifest, file));
+        let group = group.or_else(|| of_library(self.only_library()?, manifest, file));
         if classes.is_empty() {
             classes.push_str(group.unwrap_or_default());
         }
@@ -245,19 +253,18 @@ fn of_bundle<'m>(manifest: &'m Manifest, file: &FileName) -> Option<&'m str> {
     (is_group(group) && group.contains('.') && !ORGANIZATIONS.contains(&group)).then_some(group)
 }
 
+/// Returns the group of a library, if the file has the library's name.
+fn of_library(library: Library, manifest: &Manifest, file: &FileName) -> Option<&'static str> {
+    let version = file.version.as_deref().or_else(|| manifest.version()).unwrap_or_default();
+    let mut names = std::iter::once(library.name(version)).chain(library.names());
+    names.find(|name| name.artifact == file.artifact).map(|name| name.group)
+}
+
 /// Returns the group of the known project that these classes belong to.
 pub(super) fn of_project(classes: &str, artifact: &str) -> Option<&'static str> {
     let of_classes = PROJECTS.iter().filter(|(package, ..)| is_below(classes, package));
     let fitting = of_classes.filter(|(_, start, _)| artifact.starts_with(start));
     fitting.max_by_key(|(package, ..)| package.len()).map(|(.., group)| *group)
-}
-
-/// Returns the artifact of a known project that publishes these classes in only one archive.
-pub(super) fn only_artifact(classes: &str) -> Option<&'static str> {
-    const ARTIFACTS: [&str; 7] =
-        ["gson", "h2", "ivy", "libthrift", "lz4-java", "postgresql", "xercesImpl"];
-    let mut projects = PROJECTS.iter().filter(|(package, ..)| is_below(classes, package));
-    projects.find(|(_, start, _)| ARTIFACTS.contains(start)).map(|(_, artifact, _)| *artifact)
 }
 
 /// Returns true for a valid Maven identifier.

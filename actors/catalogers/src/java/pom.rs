@@ -69,6 +69,11 @@ pub(super) fn coordinates(bytes: &[u8]) -> Option<Coordinates> {
     Lineage::alone(Rc::new(Pom::parse(bytes).ok()?)).coordinates()
 }
 
+/// Returns the project and the dependencies whose versions a `pom.xml` itself states.
+pub(super) fn declared(bytes: &[u8]) -> Vec<Package> {
+    catalog(CatalogerInput { path: "pom.xml", bytes }).packages
+}
+
 /// The licenses that a `pom.xml` itself lists.
 pub(super) fn licenses(bytes: &[u8]) -> Vec<String> {
     const END: &[u8] = b"</licenses>";

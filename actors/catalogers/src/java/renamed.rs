@@ -7,6 +7,7 @@
 //! | Ivy, as Spark configures it | `GROUP_ARTIFACT-VERSION.jar` |
 //! | Maven's WAR and EAR plugins | `GROUP-ARTIFACT-VERSION.jar` |
 
+use super::libraries::{Library, Name};
 use super::metadata::Manifest;
 use super::names::FileName;
 use super::origin;
@@ -19,8 +20,13 @@ const CHECKSUM_DIGITS_MIN: usize = 8;
 const DOMAIN_BYTES_MAX: usize = 4;
 
 /// Returns the name under which the archive was published. `classes` is the Java package of most of
-/// its classes.
-pub(super) fn original(mut file: FileName, manifest: &Manifest, classes: &str) -> FileName {
+/// its classes, and `library` is the only known library among them.
+pub(super) fn original(
+    mut file: FileName,
+    manifest: &Manifest,
+    classes: &str,
+    library: Option<Library>,
+) -> FileName {
     let title = manifest.implementation_title.as_str();
 
     // An agent's module is named after the library that it instruments, but does not contain it.
@@ -29,6 +35,10 @@ pub(super) fn original(mut file: FileName, manifest: &Manifest, classes: &str) -
     }
 
     remove_decorations(&mut file, manifest);
+
+    if let Some(named) = library.and_then(|library| by_library(&file, manifest, library)) {
+        return named;
+    }
 
     let is_package = is_java_package(&file.artifact, manifest, classes);
     if let Some((group, artifact)) = split_group(&file.artifact).filter(|_| !is_package) {
@@ -59,11 +69,52 @@ pub(super) fn original(mut file: FileName, manifest: &Manifest, classes: &str) -
     }
 }
 
+/// Returns the name of an archive that is the library itself. Otherwise, the archive is a fork, or an
+/// application that contains the library.
+fn by_library(file: &FileName, manifest: &Manifest, library: Library) -> Option<FileName> {
+    if library.is_edition(&file.artifact) {
+        return Some(file.clone());
+    }
+
+    // A fork has a related name, or another Java package.
+    let usual = library.name("");
+    let is_like = |text: &str| resembles(usual.artifact, text) || resembles(usual.group, text);
+    let is_stated = is_like(&manifest.implementation_title) || is_like(manifest.bundle());
+    let is_unrelated = is_stated && !is_like(&file.artifact) && manifest.version().is_some();
+
+    let version = file.version.clone().filter(|_| !is_unrelated);
+    let likely =
+        library.name(version.as_deref().or_else(|| manifest.version()).unwrap_or_default());
+
+    // `lucene`, `org.apache.lucene.core` and `org.apache.lucene-lucene-core` add no word.
+    let has_all_words = |name: &Name| {
+        let own = || words(name.group).chain(words(name.artifact));
+        let mut used = words(&file.artifact).peekable();
+        used.peek().is_some() && used.all(|word| own().any(|it| it.eq_ignore_ascii_case(word)))
+    };
+    let mut names = std::iter::once(likely).chain(library.names());
+    let name = names.find(has_all_words).or_else(|| is_unrelated.then_some(likely))?;
+
+    // The manifest may know a better group, such as that of a fork.
+    if name.artifact == file.artifact {
+        return Some(file.clone());
+    }
+
+    let mut named = FileName::of_content(Some(name.group), name.artifact);
+    named.version = version;
+    Some(named)
+}
+
 /// Returns true if only the file name states the artifact, and it does not have Maven's form.
-pub(super) fn is_unconfirmed(file: &FileName, manifest: &Manifest, classes: &str) -> bool {
+pub(super) fn is_unconfirmed(
+    file: &FileName,
+    manifest: &Manifest,
+    classes: &str,
+    library: Option<Library>,
+) -> bool {
     let is_stated = manifest.bundle().ends_with(&file.artifact)
         || manifest.implementation_title.eq_ignore_ascii_case(&file.artifact)
-        || origin::only_artifact(classes) == Some(&file.artifact);
+        || library.is_some_and(|library| library.is_called(&file.artifact));
     let is_of_tomcat = manifest.implementation_title.starts_with("Apache Tomcat");
 
     file.version.is_none()
@@ -111,15 +162,14 @@ pub(super) fn is_below(package: &str, parent: &str) -> bool {
     package.strip_prefix(parent).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
 }
 
-/// Returns the name in the manifest, if the classes confirm it, or that of a known project.
+/// Returns the name in the manifest, if the classes confirm it.
 fn stated_name<'m>(manifest: &'m Manifest, classes: &str) -> Option<&'m str> {
     let bundle = manifest.bundle().rsplit_once('.').filter(|(_, artifact)| artifact.contains('-'));
     let title = Some(manifest.implementation_title.as_str())
         .filter(|title| !title.contains(|c: char| c.is_uppercase() || c == '.'));
 
     let mut names = [bundle.map(|(_, artifact)| artifact), title].into_iter().flatten();
-    let artifact = names.find(|name| origin::is_group(name) && resembles(name, classes));
-    artifact.or_else(|| origin::only_artifact(classes))
+    names.find(|name| origin::is_group(name) && resembles(name, classes))
 }
 
 /// Splits a name that starts with a group.

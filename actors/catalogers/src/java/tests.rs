@@ -669,7 +669,7 @@ fn a_module_of_an_agent_is_not_the_library_that_it_instruments() {
 fn shaded_libraries_without_metadata_are_listed_or_named() {
     let jar = Jar::default().pom("com.acme", "shop", "1.0").pom("org.yaml", "snakeyaml", "1.30");
     let jar = jar.stored("kafka/kafka-version.properties", b"commitId=e23c59d0\nversion=3.3.1\n");
-    let directories = ["org/yaml/snakeyaml", "org/apache/kafka/common", "org/dom4j/io"];
+    let directories = ["org/yaml/snakeyaml", "org/apache/kafka/common", "org/jaxen/expr"];
     let jar = directories.iter().fold(jar, |jar, directory| with_classes(jar, directory, 30));
 
     let found = read("shop-1.0.jar", &jar.end());
@@ -678,5 +678,54 @@ fn shaded_libraries_without_metadata_are_listed_or_named() {
         ["com.acme:shop 1.0", "org.yaml:snakeyaml 1.30", "org.apache.kafka:kafka-clients 3.3.1"];
     assert_eq!(listed(&found), expected);
     let messages: Vec<&str> = found.problems.iter().map(|it| it.message.as_str()).collect();
-    assert_eq!(messages, ["the archive has classes of unknown libraries: org.dom4j"]);
+    assert_eq!(messages, ["the archive has classes of unknown libraries: org.jaxen"]);
+}
+
+#[test]
+fn the_classes_of_a_known_library_correct_its_file_name() {
+    let lucene = with_classes(Jar::default(), "org/apache/lucene/util/fst", 10).end();
+    for name in ["lucene-7.1.0.jar", "org.apache.lucene.core_7.1.0.jar", "lucene-core-7.1.0.jar"] {
+        assert_eq!(listed(&read(name, &lucene)), ["org.apache.lucene:lucene-core 7.1.0"], "{name}");
+    }
+
+    assert_eq!(listed(&read("lucene-fork-7.1.0.jar", &lucene)), ["lucene-fork 7.1.0"]);
+    assert_eq!(
+        listed(&read("shop-1.0.jar", &lucene)),
+        ["shop 1.0", "org.apache.lucene:lucene-core "]
+    );
+
+    let manifest = "Bundle-SymbolicName: derby\r\nBundle-Version: 10.14.2000000.1828579";
+    let derby =
+        with_classes(Jar::default().manifest(manifest), "org/apache/derby/impl/sql/compile", 10);
+    assert_eq!(listed(&read("db.jar", &derby.end())), ["org.apache.derby:derby 10.14.2.0"]);
+}
+
+#[test]
+fn a_shaded_library_has_the_version_that_the_application_declares_or_none() {
+    let pom = "<project><groupId>com.acme</groupId><artifactId>shop</artifactId><version>1.0</version>\
+        <properties><spring>5.3.17</spring></properties><dependencies><dependency>\
+        <groupId>org.springframework</groupId><artifactId>spring-beans</artifactId>\
+        <version>${spring}</version></dependency></dependencies></project>";
+    let jar = Jar::default().manifest("Main-Class: com.acme.shop.Main");
+    let jar = jar.pom("com.acme", "shop", "1.0").pom("org.yaml", "snakeyaml", "1.30");
+    let jar = jar.deflated("META-INF/maven/com.acme/shop/pom.xml", pom.as_bytes());
+    let jar = with_classes(jar, "org/springframework/beans/factory/support", 10);
+    let jar = with_classes(jar, "org/springframework/core", 10);
+    let with_a_patch = with_classes(jar, "org/dom4j/tree", 1).end();
+
+    let libraries = ["org.springframework:spring-beans 5.3.17", "org.springframework:spring-core "];
+    for name in ["shop-1.0.jar", "app.jar"] {
+        assert_eq!(listed(&read(name, &with_a_patch))[2..], libraries, "{name}");
+    }
+}
+
+#[test]
+fn an_application_names_the_unknown_library_that_it_contains() {
+    let jar = Jar::default().manifest("Main-Class: com.shop.Main").pom("com.acme", "store", "1.0");
+    let jar = with_classes(with_classes(jar, "com/shop", 30), "org/jaxen/expr", 30);
+
+    let found = read("store-1.0.jar", &jar.end());
+
+    let messages: Vec<&str> = found.problems.iter().map(|it| it.message.as_str()).collect();
+    assert_eq!(messages, ["the archive has classes of unknown libraries: org.jaxen"]);
 }

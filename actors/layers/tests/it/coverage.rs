@@ -523,6 +523,30 @@ fn a_lock_file_that_lacks_a_dependency_is_a_gap() {
 }
 
 #[test]
+fn a_lock_file_with_another_version_or_usage_is_stale() {
+    let lock = ("uv.lock", "version = 1\n[[package]]\nname = 'protobuf'\nversion = '4.25.0'");
+    let with = |text: &str| project(&[lock, ("pyproject.toml", &format!("[project]\n{text}"))]);
+    assert_eq!(gaps(&with("dependencies = ['protobuf==4.25']")), NONE);
+
+    let changed = with("dependencies = ['protobuf==3.14.0']");
+    assert_eq!(packages(&changed), "protobuf 3.14.0, protobuf 4.25.0");
+    assert_eq!(gaps(&changed), ["lock_file_missing /pyproject.toml"]);
+    assert!(changed.problems.iter().any(|it| it.message.contains("(protobuf)")));
+
+    let overridden =
+        "dependencies = ['protobuf==3.14.0']\n[tool.uv]\noverride-dependencies = ['protobuf>=4']";
+    assert_eq!(gaps(&with(overridden)), NONE);
+
+    let lock = r#"{"packages": [{"name": "a/all", "version": "1.0.0", "replace": {"a/part": "*"}}],
+        "packages-dev": [{"name": "a/tool", "version": "1.0.0"}]}"#;
+    for (name, gap_count) in [("a/all", 0), ("a/part", 0), ("a/tool", 1), ("a/new", 1)] {
+        let manifest = format!(r#"{{"require": {{"{name}": "^1"}}}}"#);
+        let sbom = project(&[("composer.lock", lock), ("composer.json", &manifest)]);
+        assert_eq!(gaps(&sbom).len(), gap_count, "{name}");
+    }
+}
+
+#[test]
 fn a_conan_version_range_is_a_gap() {
     let sbom = project(&[("conanfile.txt", "[requires]\nzlib/[>=1.2 <2]\nfmt/10.2.1\n")]);
 

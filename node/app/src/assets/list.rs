@@ -7,6 +7,7 @@ use crate::findings::list::{Reader, UPDATING, to_finding_counts, to_kind};
 use crate::handler::Handlers;
 use crate::identity::Identity;
 use crate::runtime::inventory::running::placement_warning;
+use crate::system::status::stale_results_warning;
 use kedge_actors::estate::StoredVerdict;
 use kedge_actors::estate::finding_list::{
     Asset, AssetFilter, AssetKind, AssetReader, AssetRisk, AssetState, FindingFilter, Progress,
@@ -153,6 +154,7 @@ async fn list_assets(
         }
     }
     page.warnings.extend(placement_warning(cx, &caller.account).await?);
+    page.warnings.extend(stale_results_warning(cx));
     Ok(page)
 }
 

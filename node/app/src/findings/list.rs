@@ -10,6 +10,7 @@ use crate::error::AppError;
 use crate::handler::Handlers;
 use crate::identity::Identity;
 use crate::runtime::inventory::running::placement_warning;
+use crate::system::status::stale_results_warning;
 use kedge_actors::checks::evaluator::outcome;
 use kedge_actors::estate::finding_list::{
     AssetCoverage, AssetFilter, AssetKind, BaseRow, FindingList, FindingQuery, FindingRow,
@@ -75,6 +76,7 @@ pub(crate) async fn page(
 
     let mut warnings = warnings(&list);
     warnings.extend(placement_warning(cx, &reader.account).await?);
+    warnings.extend(stale_results_warning(cx));
     Ok(api::FindingPage {
         rows,
         row_count: page.row_count,

@@ -12,6 +12,7 @@ use crate::findings::teams;
 use crate::handler::Handlers;
 use crate::identity::Identity;
 use crate::limits::INVENTORY_CURRENT_MS;
+use crate::system::status::stale_results_warning;
 use kedge_actors::estate::StoredVerdict;
 use kedge_actors::estate::finding_list::{Asset, AssetSnapshot, FingerprintRules};
 use kedge_actors::estate::finding_list::{
@@ -152,6 +153,7 @@ async fn list_workloads(
     let order = |it: &WorkloadImage| (Reverse(assets::urgency(it.verdict)), it.name.clone());
     page.rows.iter_mut().for_each(|row| row.images.sort_by_key(order));
     page.warnings.extend(placement_warning(cx, &caller.account).await?);
+    page.warnings.extend(stale_results_warning(cx));
     Ok(page)
 }
 

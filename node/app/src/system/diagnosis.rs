@@ -377,7 +377,7 @@ pub(crate) async fn diagnose(cx: &Context, caller: &Identity) -> Result<Vec<Find
     let facts = Facts {
         now,
         cluster: cx.handle().cluster_status(),
-        is_disk_low: status::consensus(cx).is_disk_low || cx.handle().quorum().is_leader_disk_low,
+        is_disk_low: status::is_disk_low(cx),
         notice: cx.options().notice.clone(),
         is_drill: cx.handle().is_drill(),
         has_data: cx.handle().read(feed::state)?.active.is_some(),

@@ -99,6 +99,18 @@ pub fn consensus(cx: &Context) -> ConsensusMetrics {
     cx.handle().metrics()
 }
 
+/// Returns true if this node or its leader rejects writes for lack of disk space.
+pub(crate) fn is_disk_low(cx: &Context) -> bool {
+    consensus(cx).is_disk_low || cx.handle().quorum().is_leader_disk_low
+}
+
+/// Returns a warning for lists of stored results, while these cannot follow changes.
+pub(crate) fn stale_results_warning(cx: &Context) -> Option<String> {
+    let text = "Verdicts and findings in this list may be out of date: the disk is nearly full, so \
+                new results are not stored. Gates are not affected. Run 'kedgectl doctor'.";
+    is_disk_low(cx).then(|| text.to_owned())
+}
+
 /// Returns this node's view of the cluster.
 #[must_use]
 pub fn cluster_view(cx: &Context) -> ClusterStatus {

@@ -12,6 +12,7 @@ use crate::findings::search::anchore::{
 use crate::handler::{Handlers, Serialized, large};
 use crate::identity::Identity;
 use crate::runtime::inventory::running::{require_placement, running_counts};
+use crate::system::status::stale_results_warning;
 use kedge_actors::estate::{Occurrence, VulnerabilitySelector, Window};
 use kedge_actors::feeds::search::{Record, Search};
 use kedge_api::anchore::search::SEARCH_PAGE_MAX;
@@ -104,6 +105,7 @@ async fn query_images_by_vulnerability(
         next_page: page.next(found.has_more),
         page: page.number.to_string(),
         looked_at: to_search_coverage(found.indexed),
+        warnings: stale_results_warning(cx).into_iter().collect(),
     })
 }
 
