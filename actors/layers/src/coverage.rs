@@ -367,8 +367,8 @@ fn why_uncovered(
     let stale = declaration.and_then(|it| cover.locks.first_stale(project, it));
     let example = stale.map(|name| format!(" ({name})")).unwrap_or_default();
     format!(
-        "the lock file lacks dependencies of this manifest{example}, of which only those with exact \
-         versions were checked"
+        "the lock file is out of date{example}, so new dependencies were checked only if they have \
+         exact versions"
     )
 }
 

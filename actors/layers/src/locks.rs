@@ -99,13 +99,17 @@ fn is_same_version(a: &str, b: &str) -> bool {
 /// Compares only the release numbers: lock files add a platform or spell a suffix in their own way.
 fn is_same_release(a: &str, b: &str) -> bool {
     let [a, b] = [a, b].map(|version| {
-        let mut numbers =
+        let mut parts =
             version.trim_start_matches('v').split(|c: char| !c.is_ascii_digit() && c != '.');
-        numbers.next().unwrap_or_default().trim_end_matches('.')
+        let release = parts.next().unwrap_or_default();
+        release.split('.').map_while(|part| part.parse().ok()).collect::<Vec<u64>>()
     });
+    let number = |all: &[u64], at: usize| all.get(at).copied().unwrap_or(0);
 
     // A branch or a commit cannot be compared.
-    a.is_empty() || b.is_empty() || is_same_version(a, b)
+    a.is_empty()
+        || b.is_empty()
+        || (0..a.len().max(b.len())).all(|at| number(&a, at) == number(&b, at))
 }
 
 impl Locks {
@@ -168,7 +172,15 @@ impl Locks {
         let name = normalized(name);
         upward(project.root).any(|at| {
             let known = self.packages.get(&(project.kind, at.to_owned(), name.clone()));
-            known.into_iter().flatten().any(|Listed { version, listing, .. }| {
+            known.into_iter().flatten().any(|Listed { version, listing, is_development }| {
+                // uv's lock file records what each member needs at runtime.
+                if *is_development
+                    && *listing == Listing::LockFile
+                    && project.kind == PackageKind::Python
+                {
+                    return false;
+                }
+
                 let is_shared = *listing == Listing::Installed
                     || *listing == Listing::LockFile && project.is_member;
                 at == project.root

@@ -198,7 +198,7 @@ fn composer(text: &str) -> Declaration {
             let version = version.as_str().unwrap_or_default().trim_start_matches(['=', 'v']);
             let kind = PackageKind::Composer;
             let listed = ListedPackage { kind, namespace, bare, name, version, qualifiers: &[] };
-            declaration.add(name, usage, listed.package().filter(|_| is_exact(version, 3)));
+            declaration.add(name, usage, listed.package().filter(|_| is_exact(version, 2)));
         }
     }
     declaration

@@ -23,10 +23,13 @@ const VERSION_FILES: [(&str, &str); 5] = [
     ("org/postgresql/util/DriverInfo.class", "org/postgresql/core"),
 ];
 
+/// Lists Netty's modules in the archive: `netty-codec-http.version=4.1.42.Final`.
+const NETTY_VERSIONS: &str = "META-INF/io.netty.versions.properties";
+
 /// The embedded Tomcat has no directory of its own: it combines those of several archives.
 const TOMCAT: (&str, &str) = ("org.apache.tomcat.embed", "tomcat-embed-core");
 
-/// Maximum size of such a member. The largest has 6 KB.
+/// Maximum size of such a member. The largest has 15 KB.
 const VERSION_FILE_BYTES_MAX: usize = 64 << 10;
 
 /// A Java package with fewer classes is not reported as a library.
@@ -50,18 +53,40 @@ impl Walk {
 
         for member in members.version_files.iter().filter(|it| is_whole(it.name, classes)) {
             let content = self.content(archive, member, place, VERSION_FILE_BYTES_MAX, true);
-            let known = &self.packages[own.first..];
-            let found = content.and_then(|it| library(member.name, &it, known));
-            self.packages.extend(found);
+            for package in versions_in(member.name, &content.unwrap_or_default()) {
+                let mut known = self.packages[own.first..].iter();
+                if known.all(|it| artifact_of(it) != artifact_of(&package)) {
+                    self.packages.push(package);
+                }
+            }
         }
 
         let libraries = Library::all_in(classes);
-        let others = unlisted(&libraries, &self.packages[own.first..]);
-        if !others.is_empty() {
-            let application = application(&self.packages, own, manifest);
-            let declared = application.map(|it| declared_by(it, archive, members));
-            let declared = declared.unwrap_or_default();
-            self.packages.extend(others.into_iter().map(|it| with_declared_version(it, &declared)));
+        let repackaged = repackaged(&libraries, &self.packages[own.first..]);
+        self.packages.extend(repackaged);
+
+        let known = &self.packages[own.first..];
+        let in_place = if is_fork(&libraries, known) { Vec::new() } else { unlisted(&libraries, known) };
+        let relocated = unlisted(&Library::relocated_in(classes), known);
+
+        let application = application(&self.packages, own, manifest);
+        let application = application.filter(|_| !in_place.is_empty() || !relocated.is_empty());
+        let declared = application.map(|it| declared_by(it, archive, members)).unwrap_or_default();
+
+        // Without a version, the matcher reports a gap if the library has advisories.
+        for library in in_place {
+            let name = library.name("");
+            let unknown = || package((Some(name.group), name.artifact, ""), None, &[]);
+            self.packages.push(declaration(library, &declared).unwrap_or_else(unknown));
+        }
+
+        // A relocated library is private to its user, and often reduced to a part. It is no gap.
+        let mut names = Vec::new();
+        for library in relocated {
+            match declaration(library, &declared) {
+                Some(package) => self.packages.push(package),
+                None => names.push(library.name("").artifact.to_owned()),
+            }
         }
 
         self.packages.truncate(PACKAGES_MAX);
@@ -73,12 +98,11 @@ impl Walk {
         let packages = &self.packages[own.first..];
         let is_application =
             !manifest.main_class.is_empty() && members.nested.is_empty() && libraries.is_empty();
-        if packages.len() < 2 && !is_application {
-            return;
+        if packages.len() > 1 || is_application {
+            let others = unidentified(classes, packages).into_iter();
+            names.extend(others.filter(|name| !is_below(&manifest.main_class, name)));
         }
 
-        let mut names = unidentified(classes, packages);
-        names.retain(|name| !is_below(&manifest.main_class, name));
         if !names.is_empty() {
             let what =
                 format!("the archive has classes of unknown libraries: {}", names.join(", "));
@@ -116,49 +140,67 @@ fn declared_by(
 }
 
 pub(super) fn is_version_file(member: &[u8]) -> bool {
-    VERSION_FILES.iter().any(|(name, ..)| name.as_bytes() == member)
+    member == NETTY_VERSIONS.as_bytes()
+        || VERSION_FILES.iter().any(|(name, ..)| name.as_bytes() == member)
 }
 
-/// Returns the library that a version file belongs to, unless `known` already has it.
-fn library(member: &[u8], content: &[u8], known: &[Package]) -> Option<Package> {
+/// Returns the libraries whose versions a version file states.
+fn versions_in(member: &[u8], content: &[u8]) -> Vec<Package> {
+    if member != NETTY_VERSIONS.as_bytes() {
+        return library(member, content).into_iter().collect();
+    }
+
+    let text = String::from_utf8_lossy(content);
+    let modules = text.lines().filter_map(|line| line.trim().split_once(".version="));
+    modules.filter_map(|(artifact, version)| listed("io.netty", artifact, version)).collect()
+}
+
+fn library(member: &[u8], content: &[u8]) -> Option<Package> {
     let &(_, directory) = VERSION_FILES.iter().find(|it| it.0.as_bytes() == member)?;
     let version = first_version(content)?;
 
     let name = Library::at(directory).map(|library| library.name(version));
     let (group, artifact) = name.map_or(TOMCAT, |name| (name.group, name.artifact));
+    listed(group, artifact, version)
+}
 
-    listed(group, artifact, version).filter(|_| !known.iter().any(|it| artifact_of(it) == artifact))
+/// Returns the library in an OSGi wrapper: `org.apache.servicemix.bundles.spring-beans` 5.3.5_1.
+fn repackaged(libraries: &[Library], known: &[Package]) -> Option<Package> {
+    let ([library], [wrapper]) = (libraries, known) else { return None };
+    let (_, artifact) = artifact_of(wrapper).rsplit_once('.')?;
+    let (version, _) = wrapper.version.split_once('_')?;
+
+    let name = library.name(version);
+    listed(name.group, name.artifact, version).filter(|_| library.is_called(artifact))
 }
 
 fn artifact_of(package: &Package) -> &str {
     package.name.rsplit(':').next().unwrap_or_default()
 }
 
+/// Returns true for a fork or another edition of a library: `bcprov-ext-jdk15on`.
+fn is_fork(libraries: &[Library], known: &[Package]) -> bool {
+    let ([library], [archive]) = (libraries, known) else { return false };
+    library.names().any(|name| resembles(name.artifact, artifact_of(archive)))
+}
+
 /// Returns those of an archive's `libraries` that none of its `known` packages stands for.
 fn unlisted(libraries: &[Library], known: &[Package]) -> Vec<Library> {
-    // A fork or another edition of the library: `bcprov-ext-jdk15on`.
-    if let ([library], [archive]) = (libraries, known)
-        && library.names().any(|name| resembles(name.artifact, artifact_of(archive)))
-    {
-        return Vec::new();
-    }
-
     let is_listed = |library: &Library| known.iter().any(|it| library.is_called(artifact_of(it)));
     libraries.iter().filter(|library| !is_listed(library)).copied().collect()
 }
 
-/// Returns the package for a library, with the version that the application `declared`. Without a
-/// version, the matcher reports a gap if the library has advisories.
-fn with_declared_version(library: Library, declared: &[Package]) -> Package {
-    let stated = declared.iter().find(|it| !it.development && library.is_called(artifact_of(it)));
-    let name = library.name("");
-
-    stated.cloned().unwrap_or_else(|| package((Some(name.group), name.artifact, ""), None, &[]))
+fn declaration(library: Library, declared: &[Package]) -> Option<Package> {
+    declared.iter().find(|it| !it.development && library.is_called(artifact_of(it))).cloned()
 }
 
 /// Returns false for Tomcat's version file in `catalina.jar`, which is only a part of the embedded
-/// server.
+/// server, and for the version file in an aggregate of Netty that has no classes.
 fn is_whole(member: &[u8], classes: &[(&[u8], usize)]) -> bool {
+    if member == NETTY_VERSIONS.as_bytes() {
+        return !classes.is_empty();
+    }
+
     !member.starts_with(b"org/apache/catalina/")
         || classes.iter().any(|(directory, _)| directory.starts_with(b"org/apache/coyote"))
 }

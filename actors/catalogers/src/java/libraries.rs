@@ -1,11 +1,14 @@
 //! Recognizes libraries by their classes, which survive both renaming and shading.
-//! `libraries.tsv` lists them. Classes that were relocated to another Java package are not recognized.
+//! `libraries.tsv` lists them.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::LazyLock;
 
 /// A directory with fewer classes holds patches or stubs, and not the library.
 const CLASSES_MIN: usize = 8;
+
+/// Minimum number of components by which a relocated directory is recognized.
+const RELOCATED_DEPTH_MIN: usize = 3;
 
 static BY_DIRECTORY: LazyLock<HashMap<&[u8], Library>> = LazyLock::new(|| {
     let rows = include_str!("libraries.tsv").lines().filter(|line| !line.starts_with('#'));
@@ -35,14 +38,18 @@ impl Library {
 
     /// Returns the libraries in an archive. `classes` has directories with a number of classes.
     pub(super) fn all_in(classes: &[(&[u8], usize)]) -> Vec<Self> {
-        let mut counts: BTreeMap<Self, usize> = BTreeMap::new();
-        for (directory, count) in classes {
-            if let Some(library) = BY_DIRECTORY.get(directory) {
-                *counts.entry(*library).or_default() += count;
-            }
-        }
+        with_enough_classes(classes, |directory| BY_DIRECTORY.get(directory).copied())
+    }
 
-        counts.into_iter().filter(|(_, count)| *count >= CLASSES_MIN).map(|(it, _)| it).collect()
+    /// Returns the libraries whose Java package a build has moved below another one.
+    pub(super) fn relocated_in(classes: &[(&[u8], usize)]) -> Vec<Self> {
+        with_enough_classes(classes, |directory| {
+            // The end of an unrelated directory may equal a short one, such as `okio`.
+            let starts = memchr::memrchr_iter(b'/', directory).skip(RELOCATED_DEPTH_MIN - 1);
+            let mut endings = starts.map(|at| &directory[at + 1..]);
+            let is_moved = !BY_DIRECTORY.contains_key(directory);
+            endings.find_map(|ending| BY_DIRECTORY.get(ending).copied()).filter(|_| is_moved)
+        })
     }
 
     pub(super) fn names(self) -> impl Iterator<Item = Name> {
@@ -68,6 +75,20 @@ impl Library {
     pub(super) fn is_edition(self, artifact: &str) -> bool {
         self.names().any(|name| name.artifact == artifact && name.since == "-")
     }
+}
+
+fn with_enough_classes(
+    classes: &[(&[u8], usize)],
+    library_of: impl Fn(&[u8]) -> Option<Library>,
+) -> Vec<Library> {
+    let mut counts: BTreeMap<Library, usize> = BTreeMap::new();
+    for (directory, count) in classes {
+        if let Some(library) = library_of(directory) {
+            *counts.entry(library).or_default() += count;
+        }
+    }
+
+    counts.into_iter().filter(|(_, count)| *count >= CLASSES_MIN).map(|(it, _)| it).collect()
 }
 
 /// Returns the leading numbers of a version.

@@ -63,7 +63,7 @@ const ORGANIZATIONS: [&str; 7] = [
 /// Projects whose archives have no Maven metadata and no group: the package of most classes, the
 /// artifact prefix, and the group. The longest matching package wins. The entries for Spark 3.5.1
 /// are verified against Maven Central's checksums in `testdata/java/spark-3.5.1.tsv`.
-const PROJECTS: [(&str, &str, &str); 49] = [
+const PROJECTS: [(&str, &str, &str); 50] = [
     ("com.facebook.fb303", "libfb303", "org.apache.thrift"),
     ("com.google.crypto.tink", "tink", "com.google.crypto.tink"),
     ("com.google.gson", "gson", "com.google.code.gson"),
@@ -80,6 +80,7 @@ const PROJECTS: [(&str, &str, &str); 49] = [
     ("org.apache.commons.collections", "commons-collections", "commons-collections"),
     ("org.apache.commons.digester", "commons-digester", "commons-digester"),
     ("org.apache.commons.lang", "commons-lang", "commons-lang"),
+    ("org.apache.commons.logging", "spring-jcl", "org.springframework"),
     ("org.apache.derby", "derby", "org.apache.derby"),
     ("org.apache.hadoop", "hadoop-", "org.apache.hadoop"),
     ("org.apache.ivy", "ivy", "org.apache.ivy"),

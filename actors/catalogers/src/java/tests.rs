@@ -729,3 +729,23 @@ fn an_application_names_the_unknown_library_that_it_contains() {
     let messages: Vec<&str> = found.problems.iter().map(|it| it.message.as_str()).collect();
     assert_eq!(messages, ["the archive has classes of unknown libraries: org.jaxen"]);
 }
+
+#[test]
+fn repackaged_libraries_are_listed_and_relocated_ones_are_named() {
+    let versions = b"netty-all.version=4.1.42.Final\nnetty-codec-http.version=4.1.42.Final\n";
+    let netty = Jar::default().pom("io.netty", "netty-all", "4.1.42.Final");
+    let netty = netty.stored("META-INF/io.netty.versions.properties", versions);
+    let netty = with_classes(netty, "io/netty/handler/codec/http/multipart", 10).end();
+    let expected = ["io.netty:netty-all 4.1.42.Final", "io.netty:netty-codec-http 4.1.42.Final"];
+    assert_eq!(listed(&read("netty-all.jar", &netty)), expected);
+
+    let wrapper = Jar::default().pom("org.acme", "org.acme.bundles.spring-core", "5.3.5_1");
+    let wrapper = with_classes(wrapper, "org/springframework/core", 10).end();
+    assert_eq!(listed(&read("lib.jar", &wrapper))[1], "org.springframework:spring-core 5.3.5");
+
+    let user = Jar::default().pom("com.acme", "shop", "1.0");
+    let found =
+        read("shop.jar", &with_classes(user, "com/acme/org/springframework/core", 10).end());
+    assert_eq!(listed(&found), ["com.acme:shop 1.0"]);
+    assert!(found.problems[0].message.ends_with("unknown libraries: spring-core"));
+}

@@ -526,7 +526,7 @@ fn a_lock_file_that_lacks_a_dependency_is_a_gap() {
 fn a_lock_file_with_another_version_or_usage_is_stale() {
     let lock = ("uv.lock", "version = 1\n[[package]]\nname = 'protobuf'\nversion = '4.25.0'");
     let with = |text: &str| project(&[lock, ("pyproject.toml", &format!("[project]\n{text}"))]);
-    assert_eq!(gaps(&with("dependencies = ['protobuf==4.25']")), NONE);
+    assert_eq!(gaps(&with("dependencies = ['protobuf==04.25']")), NONE);
 
     let changed = with("dependencies = ['protobuf==3.14.0']");
     assert_eq!(packages(&changed), "protobuf 3.14.0, protobuf 4.25.0");
