@@ -62,6 +62,10 @@ action() {
 }
 action no-target 2 "cp -r '$PWD/.ci/e2e/root/.' ." INPUT_FAIL_BUILD=True "GITHUB_STEP_SUMMARY=$work/summary.md"
 grep -q "^## Fix plan" "$work/summary.md" || die "the action wrote no fix plan to the job summary"
+action baseline 0 : "INPUT_SBOM=$sbom" "INPUT_BASELINE=$sbom" "GITHUB_STEP_SUMMARY=$work/changes.md"
+grep -q "0 new, 0 fixed" "$work/changes.md" || die "the action wrote no changes to the job summary"
+pipeline gitlab-baseline 0 "$gitlab" "${inputs[@]}" "KEDGE_BASELINE=$sbom"
+grep -q "0 new, 0 fixed" "$work/gitlab-baseline/kedge.md"
 action new-directory 2 : "INPUT_SBOM=$sbom" INPUT_OUTPUT_FILE=reports/kedge.sarif
 action no-boolean 64 : "INPUT_SBOM=$sbom" INPUT_FAIL_BUILD=yes
 action no-gate 0 : "INPUT_SBOM=$sbom" INPUT_FAIL_BUILD=FALSE INPUT_OUTPUT_FORMAT=cyclonedx-json

@@ -15,11 +15,13 @@ inputs:
   config: {description: "Ignore files, one per line, to use instead of .kedgeignore and .grype.yaml"}
   registry-username: {description: "Username for the image's registry (default: Docker's credentials)"}
   registry-password: {description: "Password for the image's registry"}
-  cache-db: {description: "Cache the vulnerability data between runs", default: "true"}
+  cache-db: {description: "Cache the vulnerability data and the analyzed layers between runs", default: "true"}
   add-cpes-if-none: {description: "Accepted for compatibility and ignored", default: "false"}
   grype-version: {description: "Accepted for compatibility and ignored"}
   allow-incomplete: {description: "Pass even if something could not be checked", default: "false"}
-  job-summary: {description: "Write the fix plan to the job summary", default: "true"}
+  baseline:
+    description: Fail only on what this commit, image, SBOM or JSON report lacks. For a pull request, pass its base commit
+  job-summary: {description: "Write the fix plan, and the changes since the baseline, to the job summary", default: "true"}
   archive:
     description: URL of your kedge release archive (.tar.gz). Required unless kedgectl is installed
   sha256: {description: "SHA-256 of the archive, to verify the download"}
@@ -36,7 +38,9 @@ runs:
       if: inputs.cache-db == 'true'
       uses: actions/cache/restore@0057852bfaa89a56745cba8c7296529d2fc39830 # v4.3.0
       with:
-        path: ${{ runner.temp }}/kedge/db
+        path: |
+          ${{ runner.temp }}/kedge/db
+          ${{ runner.temp }}/kedge/layers
         key: kedge-db-${{ github.run_id }}
         restore-keys: kedge-db-
     - id: scan
@@ -45,6 +49,8 @@ runs:
       # As variables: text of a pull request never becomes part of a command.
       env:
         KEDGE_DB_DIR: ${{ runner.temp }}/kedge/db
+        KEDGE_LAYER_CACHE: ${{ runner.temp }}/kedge/layers
+        INPUT_BASELINE: ${{ inputs.baseline }}
         INPUT_IMAGE: ${{ inputs.image }}
         INPUT_PATH: ${{ inputs.path }}
         INPUT_SBOM: ${{ inputs.sbom }}
@@ -66,5 +72,7 @@ runs:
     - if: always() && inputs.cache-db == 'true' && steps.scan.outputs.report != '' && steps.cache.outputs.cache-hit != 'true'
       uses: actions/cache/save@0057852bfaa89a56745cba8c7296529d2fc39830 # v4.3.0
       with:
-        path: ${{ runner.temp }}/kedge/db
+        path: |
+          ${{ runner.temp }}/kedge/db
+          ${{ runner.temp }}/kedge/layers
         key: kedge-db-${{ github.run_id }}

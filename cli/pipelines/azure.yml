@@ -6,7 +6,7 @@ parameters:
   - {name: sha256, type: string, default: ""} # of the archive, to verify the download
 steps:
   - task: Cache@2
-    inputs: {key: 'kedge-db | "$(Build.BuildId)"', restoreKeys: kedge-db, path: $(Pipeline.Workspace)/kedge/db}
+    inputs: {key: 'kedge-db | "$(Build.BuildId)"', restoreKeys: kedge-db, path: $(Pipeline.Workspace)/kedge}
   - bash: |
       set -euo pipefail
       mkdir -p "$AGENT_TEMPDIRECTORY/kedge"
@@ -28,6 +28,7 @@ steps:
       KEDGE_IMAGE: ${{ parameters.image }}
       KEDGE_FAIL_ON: ${{ parameters.failOn }}
       KEDGE_DB_DIR: $(Pipeline.Workspace)/kedge/db
+      KEDGE_LAYER_CACHE: $(Pipeline.Workspace)/kedge/layers
   - task: PublishTestResults@2
     condition: always()
     inputs: {testResultsFormat: JUnit, testResultsFiles: kedge.xml, testRunTitle: kedge}

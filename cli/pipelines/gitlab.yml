@@ -4,6 +4,8 @@
 #     - {project: YOUR_GROUP/kedge, ref: COMMIT, file: cli/pipelines/gitlab.yml}
 #   kedge:
 #     variables: {KEDGE_ARCHIVE: URL_OF_YOUR_RELEASE_ARCHIVE}
+#
+# With KEDGE_BASELINE, the job fails only on new findings: see docs/guides/ci.md.
 kedge:
   stage: test
   image: buildpack-deps:bookworm-curl
@@ -11,12 +13,13 @@ kedge:
     KEDGE_IMAGE: registry:$CI_REGISTRY_IMAGE:$CI_COMMIT_SHA
     KEDGE_FAIL_ON: high
     KEDGE_DB_DIR: $CI_PROJECT_DIR/.kedge/db
+    KEDGE_LAYER_CACHE: $CI_PROJECT_DIR/.kedge/layers
     KEDGE_REGISTRY_AUTH_HOST: $CI_REGISTRY
     KEDGE_REGISTRY_AUTH_USERNAME: $CI_REGISTRY_USER
     KEDGE_REGISTRY_AUTH_PASSWORD: $CI_REGISTRY_PASSWORD
   cache:
     key: kedge-db
-    paths: [.kedge/db]
+    paths: [.kedge/db, .kedge/layers]
     when: always # also when the gate fails
   before_script:
     - test -n "$KEDGE_ARCHIVE" || { echo "set KEDGE_ARCHIVE to the URL of your kedge release archive" >&2; exit 64; }
@@ -31,8 +34,13 @@ kedge:
         *--fetch-nvd*database_missing* | *"created by a scan"*) ;;
         *) kedgectl db update || echo "warning: db update failed; the scan reports the data that it lacks" >&2 ;;
       esac
-    - kedgectl scan "$KEDGE_IMAGE" --prefer-docker --fail-on "$KEDGE_FAIL_ON" -o table -o gitlab=gl-container-scanning-report.json
+    - |
+      case "$(kedgectl scan --help)" in *--baseline*) format=grouped ;; *) format=table ;; esac
+      kedgectl scan "$KEDGE_IMAGE" --prefer-docker --fail-on "$KEDGE_FAIL_ON" ${KEDGE_BASELINE:+"--baseline=$KEDGE_BASELINE"} \
+        -o "$format" -o markdown=kedge.md -o gitlab=gl-container-scanning-report.json
   artifacts:
     when: always
+    expose_as: kedge summary
+    paths: [kedge.md]
     reports:
       container_scanning: gl-container-scanning-report.json

@@ -47,7 +47,17 @@ format=${INPUT_OUTPUT_FORMAT:-sarif}
 # A folder for each scan: a job may have several.
 report=${INPUT_OUTPUT_FILE:-$(mktemp -d "$folder/scan.XXXXXX")/report.$format}
 mkdir -p -- "$(dirname -- "$report")"
-arguments=(--prefer-docker -o table -o "$format=$report")
+help=$(kedgectl scan --help)
+log_format=table
+if [[ $help == *--baseline* ]]; then log_format=grouped; fi
+arguments=(--prefer-docker -o "$log_format" -o "$format=$report")
+if [ -n "${INPUT_BASELINE:-}" ]; then
+  # actions/checkout fetches only one commit. If this fetch fails, the scan reports the missing baseline.
+  if [[ $INPUT_BASELINE =~ ^[0-9a-f]{40}$ ]] && ! git cat-file -e "$INPUT_BASELINE" 2>/dev/null; then
+    git fetch --quiet --no-tags --depth=1 origin "$INPUT_BASELINE" || true
+  fi
+  arguments+=("--baseline=$INPUT_BASELINE")
+fi
 if is_on INPUT_FAIL_BUILD true; then arguments+=(--fail-on "${INPUT_SEVERITY_CUTOFF:-medium}"); fi
 if is_on INPUT_ONLY_FIXED; then arguments+=(--only-fixed); fi
 if is_on INPUT_BY_CVE; then arguments+=(--by-cve); fi
@@ -67,7 +77,6 @@ if [ -n "${INPUT_REGISTRY_USERNAME:-}" ]; then
   export KEDGE_REGISTRY_AUTH_USERNAME=$INPUT_REGISTRY_USERNAME KEDGE_REGISTRY_AUTH_PASSWORD=${INPUT_REGISTRY_PASSWORD:-}
 fi
 
-help=$(kedgectl scan --help)
 plan=
 # An older kedgectl has no fix plans. With --fix-plan, a Markdown report would lose its findings.
 if is_on INPUT_JOB_SUMMARY true && [[ -n ${GITHUB_STEP_SUMMARY:-} && $help == *--fix-plan* && $format != markdown ]]; then

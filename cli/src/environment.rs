@@ -26,6 +26,8 @@ pub(crate) const TABLE: &[(&str, &str)] = &[
     ("ANCHORECTL_ACCOUNT", "fallback for KEDGE_ACCOUNT"),
     (FAIL_BASED_ON_RESULTS, "if true, same as --gate for image, source and application checks"),
     ("KEDGE_DB_DIR", "directory of the local vulnerability database"),
+    ("KEDGE_LAYER_CACHE", "directory of the layer cache (same as --layer-cache)"),
+    ("KEDGE_NO_LAYER_CACHE", "read every layer (same as --no-layer-cache)"),
     (
         "KEDGE_FEEDS_MIRROR",
         "directory or URL that scans and 'db update' read instead of the upstreams",
@@ -199,6 +201,10 @@ pub(crate) fn config_file() -> Option<PathBuf> {
 /// Returns the default directory of the local database.
 pub(crate) fn database_dir() -> Option<PathBuf> {
     Some(xdg("XDG_CACHE_HOME", ".cache")?.join("kedge/db"))
+}
+
+pub(crate) fn layer_cache_dir() -> Option<PathBuf> {
+    Some(xdg("XDG_CACHE_HOME", ".cache")?.join("kedge/layers"))
 }
 
 /// Files that may hold registry credentials, the most specific first.

@@ -42,16 +42,31 @@ impl AllowedGaps {
         }
     }
 
+    pub(crate) fn accepts(&self, code: &str) -> bool {
+        self.allow_incomplete.iter().any(|accepted| accepted == ALL || accepted == code)
+    }
+
     /// Checks whether a CI gate without findings may pass. Fails if any gap is not accepted.
     pub(crate) fn check_gaps(&self, gaps: &[NotChecked]) -> Result<(), Failure> {
-        let accepts = |gap: &&NotChecked| {
-            self.allow_incomplete.iter().any(|code| code == ALL || *code == gap.code)
-        };
-        let refused: Vec<&NotChecked> = gaps.iter().filter(|gap| !accepts(gap)).collect();
+        self.check(gaps, ToString::to_string)
+    }
+
+    /// Like [`Self::check_gaps`], for gaps whose messages the user has just seen.
+    pub(crate) fn check_printed_gaps(&self, gaps: &[NotChecked]) -> Result<(), Failure> {
+        self.check(gaps, |gap| gap.code.clone())
+    }
+
+    fn check(
+        &self,
+        gaps: &[NotChecked],
+        describe: fn(&NotChecked) -> String,
+    ) -> Result<(), Failure> {
+        let refused: Vec<&NotChecked> =
+            gaps.iter().filter(|gap| !self.accepts(&gap.code)).collect();
         if refused.is_empty() {
             return Ok(());
         }
-        let lines: Vec<String> = refused.iter().map(ToString::to_string).collect();
+        let lines: Vec<String> = refused.iter().map(|gap| describe(gap)).collect();
         let codes: Vec<&str> = refused.iter().map(|gap| gap.code.as_str()).collect();
         let what = format!(
             "cannot evaluate the gate ({} not checked): {}",

@@ -19,6 +19,7 @@ Lists and objects (node and 'db' commands)
   json-raw       the API's fields, without apiVersion and kind
 
 Scan results
+  grouped        findings by file or layer, and then by package (default)
   table, wide, csv, markdown
   json           the full result: findings with match details, suppressed findings with their
                  rules, data coverage and problems (alias: kedge-json)
@@ -29,7 +30,8 @@ Scan results
   cyclonedx-json, cyclonedx-xml   the target's SBOM with vulnerabilities
   spdx-json, kedge-sbom           the target's SBOM without vulnerabilities
 
-With --fix-plan, table, wide and json also have the whole fix plan, and markdown has only the plan.
+With --fix-plan, grouped, table, wide and json also have the whole fix plan. Markdown then has only
+the plan, unless there is a --baseline.
 
 'image vuln' supports the list formats, and sarif, gitlab and junit.
 

@@ -89,6 +89,7 @@ fn libraries_stay_behind_their_seams() {
             allowed: &[
                 "storage/src/codec.rs",
                 "actors/feeds/src/dataset/",
+                "actors/source/src/local_cache.rs",
                 "actors/source/src/isolate/wire.rs",
             ],
         },

@@ -89,7 +89,11 @@ const fn other(role: Role, patterns: &'static [&'static str], remedy: &'static s
 }
 
 const SCAN_AN_SBOM: &str = "scan an SBOM made by the project's build tool";
-const LOCK_GRADLE: &str = "enable dependency locking and run `gradle :PROJECT:dependencies --write-locks` for each project";
+/// The plugin's version in Maven 3.8 fails if one module depends on another that is not installed.
+const RESOLVE_MAVEN: &str =
+    "run `mvn org.apache.maven.plugins:maven-dependency-plugin:3.8.1:tree` and scan again";
+
+const LOCK_GRADLE: &str = "run `gradle --write-verification-metadata sha256 help`, or lock the dependencies of each project";
 
 /// All kinds of evidence. The first row that matches a path wins.
 #[rustfmt::skip]
@@ -118,7 +122,7 @@ pub static EVIDENCE: &[Evidence] = {
             "poetry.lock", "uv.lock", "pdm.lock", "pylock*.toml", "Pipfile.lock", "pixi.lock",
         ]),
 
-        manifest(K::Java, Beside, &["pom.xml"], "run `mvn dependency:resolve` and scan again"),
+        manifest(K::Java, Beside, &["pom.xml"], RESOLVE_MAVEN),
         manifest(K::Java, Beside, &["build.gradle", "build.gradle.kts"], LOCK_GRADLE),
         manifest(K::Java, Below, &["gradle/*.versions.toml", "*.gradle", "*.gradle.kts"], LOCK_GRADLE),
         manifest(K::Java, Beside, &["build.sbt"],

@@ -186,8 +186,8 @@ impl<R: Read> Decoder<R> {
     #[must_use]
     pub const fn scratch_bytes(&self) -> usize {
         match self.inflate {
-            Inflate::Gzip(_) => 0,
-            Inflate::Zstd(_) | Inflate::Plain(_) => CHUNK_BYTES,
+            Inflate::Gzip(_) | Inflate::Plain(_) => 0,
+            Inflate::Zstd(_) => CHUNK_BYTES,
         }
     }
 
@@ -209,7 +209,7 @@ impl<R: Read> Decoder<R> {
         match &mut self.inflate {
             Inflate::Gzip(decoder) => decoder.hash_last(count, tar),
             Inflate::Zstd(decoder) => decoder.get_mut().hash_with(tar, &scratch[..count]),
-            Inflate::Plain(source) => source.hash_with(tar, &scratch[..count]),
+            Inflate::Plain(source) => tar.update(source.last(count)),
         }
         Ok(self.last(count, scratch))
     }
@@ -218,7 +218,8 @@ impl<R: Read> Decoder<R> {
     fn last<'a>(&'a self, count: usize, scratch: &'a [u8]) -> &'a [u8] {
         match &self.inflate {
             Inflate::Gzip(decoder) => decoder.last(count),
-            Inflate::Zstd(_) | Inflate::Plain(_) => &scratch[..count],
+            Inflate::Zstd(_) => &scratch[..count],
+            Inflate::Plain(source) => source.last(count),
         }
     }
 
@@ -227,7 +228,7 @@ impl<R: Read> Decoder<R> {
         let read = match &mut self.inflate {
             Inflate::Gzip(decoder) => decoder.next().map(<[u8]>::len),
             Inflate::Zstd(decoder) => decoder.read(scratch).map_err(|error| stream_error(&error)),
-            Inflate::Plain(source) => source.read(scratch).map_err(|_| GunzipError::Source),
+            Inflate::Plain(source) => source.advance().map_err(|()| GunzipError::Source),
         };
         match read {
             Ok(0) => self.verify().map(|_| 0),

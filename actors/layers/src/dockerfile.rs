@@ -60,7 +60,8 @@ const INSTRUCTIONS: [&str; 17] = [
     "WORKDIR",
 ];
 
-fn instruction(created_by: &str) -> Option<String> {
+#[must_use]
+pub fn instruction(created_by: &str) -> Option<String> {
     let text = created_by.trim();
     let text = text.strip_suffix("# buildkit").unwrap_or(text).trim();
     if text.is_empty() {

@@ -216,7 +216,7 @@ pub fn read_layer(
     limits: &Limits,
 ) -> Result<LayerFacts, LayerError> {
     let mut decoder = decode(reader, encoding, expected, limits)?;
-    let mut walk = LayerWalk::new(limits);
+    let mut walk = LayerWalk::behind(&decoder, limits);
     let walked = pump(&mut decoder, &mut walk).map(|()| walk);
     finish_layer(decoder, walked, encoding, expected.diff_id)
 }
@@ -246,7 +246,7 @@ pub fn finish_layer(
         }
     };
     let (digest, size) = decoder.verify()?;
-    let mut facts = walk.finish(diff_id)?;
+    let mut facts = walk.finish_with(Some(digest), diff_id)?;
     facts.blob = Some(digest);
     facts.blob_size = size;
     let found = decoder.encoding();
@@ -267,7 +267,8 @@ pub fn finish_layer(
 
 /// Hashes, parses and catalogs tar bytes that the caller pushes, possibly from another thread.
 pub struct LayerWalk {
-    hasher: Sha256,
+    /// `None` if the blob is the tar, so that the decoder hashes it already.
+    hasher: Option<Sha256>,
     bytes: u64,
     tar: TarReader,
     collector: Collector,
@@ -277,17 +278,26 @@ impl LayerWalk {
     #[must_use]
     pub fn new(limits: &Limits) -> Self {
         Self {
-            hasher: Sha256::new(),
+            hasher: Some(Sha256::new()),
             bytes: 0,
             tar: TarReader::default(),
             collector: Collector::new(limits),
         }
     }
 
+    /// Creates a walk for the output of `decoder`, to be finished with [`finish_layer`].
+    #[must_use]
+    pub fn behind(decoder: &Decoder<impl Read>, limits: &Limits) -> Self {
+        let hasher = (decoder.encoding() != Encoding::Plain).then(Sha256::new);
+        Self { hasher, ..Self::new(limits) }
+    }
+
     /// Processes the next chunk of the tar, which can have any size. Fails if the tar is malformed
     /// or exceeds a limit; the walk must not be used after that.
     pub fn feed(&mut self, chunk: &[u8]) -> Result<(), LayerError> {
-        self.hasher.update(chunk);
+        if let Some(hasher) = &mut self.hasher {
+            hasher.update(chunk);
+        }
         self.bytes += chunk.len() as u64;
         self.tar.feed(chunk, &mut self.collector)
     }
@@ -299,7 +309,10 @@ impl LayerWalk {
         decoder: &mut Decoder<impl Read>,
         scratch: &mut [u8],
     ) -> Result<bool, LayerError> {
-        let chunk = decoder.next_hashed_chunk(scratch, &mut self.hasher)?;
+        let chunk = match &mut self.hasher {
+            Some(hasher) => decoder.next_hashed_chunk(scratch, hasher)?,
+            None => decoder.next_chunk(scratch)?,
+        };
         self.bytes += chunk.len() as u64;
         self.tar.feed(chunk, &mut self.collector)?;
         Ok(!chunk.is_empty())
@@ -307,8 +320,17 @@ impl LayerWalk {
 
     /// Finishes the layer. The diff ID covers all bytes, including those after the end of the
     /// archive. Fails if the tar ends inside an entry or the diff ID does not match.
-    pub fn finish(mut self, expected_diff_id: Option<Digest>) -> Result<LayerFacts, LayerError> {
-        let found = Digest::from_bytes(self.hasher.finalize());
+    pub fn finish(self, expected_diff_id: Option<Digest>) -> Result<LayerFacts, LayerError> {
+        self.finish_with(None, expected_diff_id)
+    }
+
+    fn finish_with(
+        mut self,
+        blob: Option<Digest>,
+        expected_diff_id: Option<Digest>,
+    ) -> Result<LayerFacts, LayerError> {
+        let hashed = self.hasher.map(|hasher| Digest::from_bytes(hasher.finalize()));
+        let found = hashed.or(blob).expect("a walk behind a decoder is finished with that decoder");
         if let Some(expected) = expected_diff_id
             && expected != found
         {

@@ -228,6 +228,9 @@ impl Locks {
         let mut names = declaration.required.iter().filter(|name| !is_local(name)).peekable();
         match names.peek() {
             Some(_) => names.all(|name| self.provides(project, name, pins.get(&**name).copied())),
+            None if kind == PackageKind::Java && declaration.has_conditional => {
+                is_locked_above || self.is_locked_below(kind, root)
+            }
             None => is_locked_above || self.with_requirements.contains(root),
         }
     }

@@ -96,6 +96,17 @@ impl<R: Read> Source<R> {
         Ok(&self.buffer[self.start..self.end])
     }
 
+    /// Consumes the next bytes without a copy, and returns their number for [`Source::last`].
+    pub(crate) fn advance(&mut self) -> Result<usize, ()> {
+        let count = self.fill(1)?.len();
+        self.start += count;
+        Ok(count)
+    }
+
+    pub(crate) fn last(&self, count: usize) -> &[u8] {
+        &self.buffer[self.start - count..self.start]
+    }
+
     /// Discards the remaining input and returns the digest and size of the whole blob. Also returns
     /// an earlier stored error.
     pub(crate) fn drain(&mut self) -> Result<(Digest, u64), LayerError> {

@@ -6,7 +6,7 @@ use crate::gate::Assessment;
 use crate::input::{Asset, Checks};
 use crate::minimal::{self, Assessments};
 use crate::reasons;
-use crate::scenario::{Scenario, State};
+use crate::scenario::{Change, Scenario, State};
 use crate::steps::{Describer, other_base};
 use crate::text::{agree, count};
 use kedge_api::kedge::findings::convert;
@@ -48,7 +48,7 @@ pub fn plan(asset: &Asset<'_>, checks: &Checks<'_>) -> FixPlan {
 }
 
 fn assemble(asset: &Asset<'_>, checks: &Checks<'_>, base: Option<&Rebased>) -> FixPlan {
-    let scenario = Scenario::new(asset, checks, base);
+    let scenario = smallest_upgrades(Scenario::new(asset, checks, base), checks);
     let assessments = Assessments::of(&scenario, checks);
     let required = minimal::select(&scenario, checks, &assessments);
     let describer = Describer::new(&scenario, &assessments);
@@ -59,6 +59,7 @@ fn assemble(asset: &Asset<'_>, checks: &Checks<'_>, base: Option<&Rebased>) -> F
     let all: Vec<usize> = (0..steps.len()).collect();
     let [now, after_required, after_all] =
         [&[][..], &required.changes[..], &all[..]].map(|selection| scenario.apply(selection));
+    let postponed: Vec<_> = scenario.changes.iter().flat_map(Change::postponed).collect();
     let has_kev_data = asset.matches.enrichment.kev;
     let outcome =
         |state: &State<'_>, assessment: &Assessment<'_>, selection: &[usize]| PlanOutcome {
@@ -74,7 +75,7 @@ fn assemble(asset: &Asset<'_>, checks: &Checks<'_>, base: Option<&Rebased>) -> F
         after_all: outcome(&after_all, &assessments.all, &all),
         reasons: reasons::of(&assessments.now, &now.findings, checks),
         remaining: reasons::of(&required.assessment, &after_required.findings, checks),
-        unfixed: findings::grouped(after_all.findings.clone()),
+        unfixed: findings::grouped(findings::difference(&after_all.findings, &postponed)),
         ..FixPlan::default()
     };
     plan.remaining.retain(|reason| reason.blocking);
@@ -93,6 +94,17 @@ fn assemble(asset: &Asset<'_>, checks: &Checks<'_>, base: Option<&Rebased>) -> F
         plan.notes.push("Some of the required changes may not be needed to pass.".into());
     }
     plan
+}
+
+/// Replaces each major upgrade that is not needed to pass.
+fn smallest_upgrades<'a>(mut scenario: Scenario<'a>, checks: &Checks<'_>) -> Scenario<'a> {
+    if scenario.changes.iter().any(|change| change.alternative.is_some()) {
+        let now = Assessment::of(&scenario.apply(&[]), checks);
+        for change in scenario.changes.iter_mut().filter(|change| !change.needs_base) {
+            change.stay_in_series(|finding| now.may_block(finding));
+        }
+    }
+    scenario
 }
 
 fn rank(step: &FixStep) -> (bool, bool, bool) {

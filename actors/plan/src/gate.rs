@@ -65,13 +65,7 @@ impl<'a> Assessment<'a> {
         if stopped.is_some() || !blockers.is_empty() || threshold.secret_count > 0 {
             blockers.insert(Blocker::Verdict, 1);
         }
-        // A severity gate passes without KEV data.
-        let affects_threshold = |code: &str| threshold.known_exploited || code != KEV_MISSING;
-        let has_gaps = evaluation.as_ref().is_some_and(|it| {
-            it.final_action_reason == FinalReason::PolicyEvaluation && !it.not_checked().is_empty()
-        }) || threshold.is_set()
-            && state.gaps().iter().any(|gap| affects_threshold(&gap.code))
-            || state.has_outside_gap();
+        let has_gaps = has_gaps(state, checks, evaluation.as_deref());
         let warns = evaluation.as_ref().is_some_and(|it| it.final_action == Action::Warn);
         let verdict = match (blockers.is_empty(), has_gaps, warns) {
             (false, ..) => PlanVerdict::Blocked,
@@ -101,6 +95,22 @@ impl<'a> Assessment<'a> {
     pub(crate) fn is_as_good_as(&self, other: &Assessment<'_>) -> bool {
         self.blockers.iter().all(|(blocker, count)| other.blockers.get(blocker) >= Some(count))
     }
+}
+
+/// Returns true if a gap keeps the asset from passing.
+fn has_gaps(state: &State<'_>, checks: &Checks<'_>, evaluation: Option<&Evaluation>) -> bool {
+    let Checks { threshold, accepts_gap, .. } = *checks;
+
+    let by_rules = evaluation.filter(|it| it.final_action_reason == FinalReason::PolicyEvaluation);
+    let of_policy = by_rules.map(Evaluation::not_checked).unwrap_or_default();
+
+    // A severity gate passes without KEV data.
+    let mut of_threshold = if threshold.is_set() { state.gaps() } else { Vec::new() };
+    of_threshold.retain(|gap| threshold.known_exploited || gap.code != KEV_MISSING);
+
+    let problems = of_threshold.iter().chain(state.outside_gaps());
+    let mut codes = problems.map(|gap| &gap.code).chain(of_policy.iter().map(|gap| &gap.code));
+    codes.any(|code| !accepts_gap(code))
 }
 
 /// Returns the trigger IDs of the findings that a result is about, or one `None` if it is not about

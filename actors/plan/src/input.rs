@@ -53,6 +53,8 @@ pub struct Checks<'a> {
     pub find: &'a dyn Fn(&Sbom) -> Matches,
     pub policy: Option<PolicyCheck<'a>>,
     pub threshold: Threshold,
+    /// Returns true if the gate passes despite the gaps that have this code.
+    pub accepts_gap: &'a dyn Fn(&str) -> bool,
 }
 
 #[derive(Clone, Copy)]

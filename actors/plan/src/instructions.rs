@@ -112,6 +112,9 @@ fn python(upgrades: &[Upgrade<'_>], origin: &Origin) -> Vec<StepInstruction> {
         vec![instruction("Requirements file (keep extras and markers; update hashes)", "diff", pin)]
     } else if is_found_in(old, |path| path.ends_with("/uv.lock")) {
         uv(&format!("'{name}=={to}'"), origin).into_iter().collect()
+    } else if is_found_in(old, |path| path.ends_with("/poetry.lock")) {
+        let command = format!("poetry add --lock '{name}=={to}'");
+        vec![instruction("Poetry (keep the package's extras)", "sh", command)]
     } else {
         Vec::new()
     }
@@ -133,10 +136,18 @@ fn uv(requirement: &str, origin: &Origin) -> Option<StepInstruction> {
 fn npm(upgrades: &[Upgrade<'_>], origin: &Origin) -> Vec<StepInstruction> {
     let (old, new) = upgrades[0];
     let (name, to) = (&old.name, &new.version);
-    let other_tools = ["yarn.lock", "pnpm-lock.yaml", "bun.lock", "/.pnpm/", "/.yarn/"];
-    if is_found_in(old, |path| other_tools.iter().any(|mark| path.contains(mark))) {
+    let is_from =
+        |marks: &[&str]| is_found_in(old, |path| marks.iter().any(|it| path.contains(it)));
+    if is_from(&["pnpm-lock.yaml", "/.pnpm/"]) {
+        return pnpm(upgrades[0], origin);
+    }
+    if is_from(&["yarn.lock", "/.yarn/"]) {
+        return yarn(upgrades[0], origin);
+    }
+    if is_from(&["bun.lock"]) {
         return Vec::new();
     }
+
     if is_found_in(old, |path| {
         path.contains("/lib/node_modules/") && path.matches("/node_modules/").count() == 1
     }) {
@@ -167,6 +178,75 @@ fn npm(upgrades: &[Upgrade<'_>], origin: &Origin) -> Vec<StepInstruction> {
             instruction("npm, otherwise", "sh", indirect),
         ],
     }
+}
+
+/// Returns whether the package may be a direct dependency, and whether it may be an indirect one.
+fn usage(origin: &Origin) -> (bool, bool) {
+    let is_direct = !origin.projects.is_empty() || !origin.is_certain && origin.via.is_empty();
+    (is_direct, !origin.dependents.is_empty() || !is_direct)
+}
+
+fn yarn((old, new): Upgrade<'_>, origin: &Origin) -> Vec<StepInstruction> {
+    let (name, to) = (&old.name, &new.version);
+    let (is_direct, is_indirect) = usage(origin);
+
+    let mut commands = Vec::new();
+    for (project, _) in origin.projects.iter().filter(|(_, is_member)| **is_member) {
+        if !is_plain_name(PackageKind::Npm, project) {
+            return Vec::new();
+        }
+        commands.push(format!("yarn workspace {project} add {name}@{to}"));
+    }
+    if is_direct && (commands.is_empty() || origin.projects.values().any(|is_member| !is_member)) {
+        commands.push(format!("yarn add {name}@{to}"));
+    }
+
+    // A resolution that works in every release of Yarn applies to all versions of the package.
+    if is_indirect && origin.has_other_series {
+        return Vec::new();
+    }
+    if is_indirect {
+        commands.push(format!("npm pkg set 'resolutions[{name}]={to}' && yarn install"));
+    }
+    vec![instruction("Yarn", "sh", commands.join(" && "))]
+}
+
+fn pnpm((old, new): Upgrade<'_>, origin: &Origin) -> Vec<StepInstruction> {
+    let (name, from, to) = (&old.name, &old.version, &new.version);
+    let (_, is_indirect) = usage(origin);
+    if !is_indirect && !origin.has_other_series {
+        return vec![instruction("pnpm", "sh", format!("pnpm update --recursive {name}@{to}"))];
+    }
+
+    let install = "pnpm install --no-frozen-lockfile";
+    let command = format!("npm pkg set 'pnpm.overrides[{name}@{from}]={to}' && {install}");
+    let setting = format!("overrides:\n  '{name}@{from}': {to}");
+    vec![
+        instruction("pnpm 10 or earlier", "sh", command),
+        instruction(
+            format!("Later releases: add to pnpm-workspace.yaml, and run {install}"),
+            "yaml",
+            setting,
+        ),
+    ]
+}
+
+/// A constraint raises the version of a direct or indirect dependency. Both of Gradle's languages
+/// accept this form.
+fn gradle(upgrades: &[Upgrade<'_>]) -> Vec<StepInstruction> {
+    let entry =
+        |(_, new): &Upgrade<'_>| format!("    implementation(\"{}:{}\")\n", new.name, new.version);
+    let entries: BTreeSet<String> = upgrades.iter().map(entry).collect();
+    let block =
+        format!("dependencies {{\n  constraints {{\n{}  }}\n}}", String::from_iter(entries));
+
+    let label = "build.gradle or build.gradle.kts: replace each declared version, or else add";
+    let mut all = vec![instruction(label, "groovy", block)];
+    if is_found_in(upgrades[0].0, |path| path.ends_with("/gradle.lockfile")) {
+        let command = "gradle dependencies --write-locks".to_owned();
+        all.push(instruction("Then, with gradle or your wrapper", "sh", command));
+    }
+    all
 }
 
 /// Returns the package's directory in `node_modules`, if it is never installed under its own name.
@@ -212,9 +292,12 @@ fn npm_override((old, new): Upgrade<'_>, origin: &Origin) -> Option<String> {
 /// Returns no command: `versions:use-dep-version` succeeds without a change if a parent manages the
 /// version, or if a property also sets the version of another artifact.
 fn maven(upgrades: &[Upgrade<'_>], _: &Origin) -> Vec<StepInstruction> {
-    if is_found_in(upgrades[0].0, |path| path.ends_with(".lockfile")) {
-        return Vec::new();
+    let endings =
+        [".lockfile", ".gradle", ".gradle.kts", ".versions.toml", "/verification-metadata.xml"];
+    if is_found_in(upgrades[0].0, |path| endings.iter().any(|ending| path.ends_with(ending))) {
+        return gradle(upgrades);
     }
+
     let entry = |(_, new): &Upgrade<'_>| {
         let (group, artifact) = new.name.split_once(':')?;
         Some(format!(

@@ -39,3 +39,4 @@ pub use advice::Advice;
 pub use assemble::plan;
 pub use base::is_newer_tag;
 pub use input::{Asset, BaseCandidate, Checks, CurrentBase, PolicyCheck, Prediction, Threshold};
+pub use versions::is_major_upgrade;

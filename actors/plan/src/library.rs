@@ -40,7 +40,7 @@ pub(crate) fn describe(
         Part {
             place: (has_several || !place.path.is_empty())
                 .then(|| format!("{}{mark}", place.name(sbom))),
-            instructions: instructions::upgrade(&upgrades, &origin),
+            instructions: place.run_there(sbom, instructions::upgrade(&upgrades, &origin)),
             origin,
         }
     };
@@ -51,8 +51,15 @@ pub(crate) fn describe(
     (step.from, step.to) = (old.version.clone(), new.version.clone());
     step.compatibility = compatibility(old, &new.version).to_owned();
     step.description = description(upgrades, &parts, &step.via);
+    if step.compatibility == "major" {
+        step.description += " This is a major upgrade, which can break the code that uses it.";
+    }
     step.instructions = merged_instructions(&parts);
     let bundles: BTreeSet<&String> = parts.iter().flat_map(|it| &it.origin.bundled_in).collect();
+    let is_only_bundled = parts.iter().all(|part| part.origin.is_only_bundled);
+    if let Some(outer) = bundles.first().filter(|_| is_only_bundled && is_go_toolchain(old)) {
+        step.title = format!("Upgrade {outer} for a newer Go");
+    }
     for outer in bundles.iter().take(VIA_MAX) {
         step.estimate = true;
         step.notes.push(format!(

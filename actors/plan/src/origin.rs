@@ -26,6 +26,7 @@ pub(crate) struct Graph<'a> {
     dependents: HashMap<&'a PackageId, Vec<&'a PackageId>>,
     /// The versions of each npm package that an application depends on directly.
     npm_direct: HashMap<&'a str, Vec<&'a str>>,
+    npm_versions: HashMap<&'a str, Vec<&'a str>>,
     /// The main module of each Go binary.
     go_programs: HashMap<&'a str, &'a str>,
 }
@@ -44,6 +45,8 @@ pub(crate) struct Origin {
     /// True if the application depends on another version in the same series, so that the range in
     /// its `package.json` may include this version.
     pub(crate) has_direct_sibling: bool,
+    /// True if the asset has the npm package in another release series too.
+    pub(crate) has_other_series: bool,
     /// The archive or binary that contains the packages. The user may be the one who builds it.
     pub(crate) built_into: Option<String>,
     /// Another package that has its own copy, which a package manager cannot upgrade.
@@ -70,7 +73,12 @@ impl<'a> Graph<'a> {
         let go_programs = programs
             .flat_map(|main| main.locations.iter().map(|it| (it.path.as_str(), main.name.as_str())))
             .collect();
-        Self { packages, dependents, npm_direct, go_programs }
+
+        let mut npm_versions: HashMap<_, Vec<_>> = HashMap::new();
+        for package in sbom.packages.iter().filter(|it| it.kind == PackageKind::Npm) {
+            npm_versions.entry(package.name.as_str()).or_default().push(package.version.as_str());
+        }
+        Self { packages, dependents, npm_direct, npm_versions, go_programs }
     }
 
     fn parents(&self, package: &Package, place: Option<&str>) -> Vec<&'a Package> {
@@ -113,6 +121,8 @@ impl<'a> Graph<'a> {
             dependents: libraries.iter().map(|it| it.name.clone()).collect(),
             has_direct_sibling: direct
                 .any(|version| *version != package.version && is_in_series(package, version)),
+            has_other_series: (self.npm_versions.get(package.name.as_str()).into_iter().flatten())
+                .any(|version| !is_in_series(package, version)),
             built_into: built_into.map(str::to_owned),
             bundled_in: owner
                 .map(|it| it.name.as_str())
@@ -191,8 +201,18 @@ fn bundle<'p>(package: &Package, path: &'p str) -> Option<&'p str> {
         let (_, global) = path.split_once("/lib/node_modules/")?;
         return global.split_once("/node_modules/").map(|(outer, _)| outer);
     }
+
+    // A package may ship a compiled program: `node_modules/@esbuild/linux-x64/bin/esbuild`.
+    let is_compiled =
+        matches!(package.kind, PackageKind::Go | PackageKind::Rust | PackageKind::Binary);
+    if let Some((_, installed)) = path.rsplit_once("/node_modules/").filter(|_| is_compiled) {
+        let (end, _) = installed.match_indices('/').nth(usize::from(installed.starts_with('@')))?;
+        return Some(&installed[..end]);
+    }
+
     let (_, installed) = path.split_once("-packages/")?;
-    let end = PYTHON_VENDOR_DIRECTORIES.iter().find_map(|directory| installed.find(directory))?;
+    let vendored = PYTHON_VENDOR_DIRECTORIES.iter().find_map(|directory| installed.find(directory));
+    let end = vendored.or_else(|| installed.find('/').filter(|_| is_compiled))?;
     let directory = installed[..end].split('/').next()?;
     Some(PYTHON_PROJECTS.iter().find(|it| it.0 == directory).map_or(directory, |it| it.1))
 }

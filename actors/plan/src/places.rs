@@ -2,6 +2,7 @@
 //! Python environment or program that contains it needs its own change.
 
 use crate::instructions::Upgrade;
+use kedge_api::kedge::fix_plan::StepInstruction;
 use kedge_artifact::package::{Package, PackageKind};
 use kedge_artifact::sbom::{Sbom, TargetKind};
 use std::collections::BTreeMap;
@@ -20,6 +21,47 @@ pub(crate) struct Place<'a> {
 impl Place<'_> {
     pub(crate) fn upgrades(&self) -> Vec<Upgrade<'_>> {
         self.copies.iter().map(|(old, new)| (old, *new)).collect()
+    }
+
+    /// Makes the commands for a project in a subdirectory work from the scanned directory.
+    pub(crate) fn run_there(
+        &self,
+        sbom: &Sbom,
+        mut all: Vec<StepInstruction>,
+    ) -> Vec<StepInstruction> {
+        let directory =
+            self.project_directory().filter(|_| sbom.target.kind == TargetKind::Directory);
+        let Some(directory) =
+            directory.map(|it| it.trim_start_matches('/')).filter(|it| !it.is_empty())
+        else {
+            return all;
+        };
+
+        // The path is untrusted. Without a safe one, a command would change another project.
+        let is_plain = |c: char| c.is_ascii_alphanumeric() || "._-/@+ ".contains(c);
+        let is_command = |instruction: &StepInstruction| instruction.language == "sh";
+        if !directory.chars().all(is_plain) || directory.starts_with(['-', '+']) {
+            all.retain(|instruction| !is_command(instruction));
+        }
+
+        let quote = if directory.contains(' ') { "'" } else { "" };
+        for command in all.iter_mut().filter(|it| is_command(it)) {
+            command.text = format!("(cd {quote}{directory}{quote} && {})", command.text);
+        }
+        all
+    }
+
+    /// Returns `None` for a place that is installed or built, and has no project files.
+    fn project_directory(&self) -> Option<&str> {
+        let (package, _) = self.copies.first()?;
+        let (directory, file) = package.locations.first()?.path.rsplit_once('/')?;
+
+        if package.kind == PackageKind::Npm {
+            return Some(self.path).filter(|path| !path.ends_with("/lib") || *path == directory);
+        }
+        let is_list =
+            PROJECT_FILES.contains(&file) || file.ends_with(".lock") || file.ends_with(".lockfile");
+        is_list.then_some(directory)
     }
 
     /// Returns the path as the user knows it: relative, unless it is in an image.

@@ -20,7 +20,10 @@ pub(crate) struct Change<'a> {
     pub(crate) packages: Vec<(&'a Package, Option<Package>)>,
     pub(crate) before: Vec<&'a Finding>,
     pub(crate) after: Vec<Finding>,
+    /// The best version in the installed release series, if the change leaves that series.
     pub(crate) alternative: Option<Target>,
+    /// The version that fixes more, if the change stays in the series because that is enough to pass.
+    pub(crate) further: Option<Target>,
     pub(crate) from_base: bool,
     pub(crate) needs_base: bool,
 }
@@ -34,6 +37,7 @@ impl<'a> Change<'a> {
             before,
             after,
             alternative: None,
+            further: None,
             from_base: true,
             needs_base: false,
         }
@@ -51,6 +55,33 @@ impl<'a> Change<'a> {
             }
             None => self.packages.extend(members.map(|package| (package, None))),
         }
+    }
+
+    /// Takes the alternative if it fixes every blocking finding and adds no finding.
+    pub(crate) fn stay_in_series(&mut self, blocks: impl Fn(&Finding) -> bool) {
+        let is_needed = self.fixed().into_iter().any(&blocks);
+        let is_enough = |target: &mut Target| {
+            let open: Vec<&Finding> = target.findings.iter().collect();
+            !open.iter().any(|it| blocks(it))
+                && findings::difference(&open, &self.before).is_empty()
+        };
+        let Some(mut target) = self.alternative.take_if(|it| is_needed && is_enough(it)) else {
+            return;
+        };
+
+        std::mem::swap(&mut self.after, &mut target.findings);
+        for ((_, new), other) in self.packages.iter_mut().zip(&mut target.packages) {
+            if let Some(new) = new {
+                std::mem::swap(new, other);
+            }
+        }
+        self.further = Some(target);
+    }
+
+    /// Returns the findings that only the further version fixes.
+    pub(crate) fn postponed(&self) -> Vec<&Finding> {
+        let Some(further) = &self.further else { return Vec::new() };
+        findings::difference(&Vec::from_iter(&self.after), &Vec::from_iter(&further.findings))
     }
 
     pub(crate) fn fixed(&self) -> Vec<&'a Finding> {
@@ -163,9 +194,9 @@ impl State<'_> {
         gaps
     }
 
-    /// Returns true if there is a gap that a policy evaluation cannot see.
-    pub(crate) fn has_outside_gap(&self) -> bool {
-        self.scenario.asset.problems.iter().any(Problem::is_gap)
+    /// Returns the gaps that a policy evaluation cannot see.
+    pub(crate) fn outside_gaps(&self) -> impl Iterator<Item = &Problem> {
+        self.scenario.asset.problems.iter().filter(|problem| problem.is_gap())
     }
 
     fn new_gaps(&self) -> &[Problem] {

@@ -72,6 +72,7 @@ impl<'a> Describer<'a> {
             step.notes.insert(0, note.into());
         }
         step.notes.extend(alternative_note(&step));
+        step.notes.extend(further_note(change));
         step.notes.extend(introduced_note(&step, &fixed, &introduced));
         step.estimate |= !is_base && !self.scenario.new_gaps.is_empty();
         step
@@ -206,6 +207,18 @@ fn alternative_note(step: &FixStep) -> Option<String> {
         note += " It is enough to fix the blocking findings.";
     }
     Some(note)
+}
+
+fn further_note(change: &Change<'_>) -> Option<String> {
+    let version = &change.further.as_ref()?.packages[0].version;
+    let ids: Vec<&str> = change.postponed().iter().map(|it| it.display_id().as_str()).collect();
+
+    (!ids.is_empty()).then(|| {
+        format!(
+            "{version} also fixes {}, but is in another release series and not needed to pass.",
+            list(&ids)
+        )
+    })
 }
 
 fn introduced_note(step: &FixStep, fixed: &[&Finding], introduced: &[&Finding]) -> Option<String> {

@@ -32,9 +32,20 @@ fn major_minor(version: &str) -> [u64; 2] {
 
 /// Returns `patch`, `minor` or `major`.
 pub(crate) fn compatibility(package: &Package, target: &str) -> &'static str {
-    let (from, to) = (major_minor(&package.version), major_minor(target));
+    distance(package.kind, &package.version, target)
+}
+
+/// Returns true if a library's new version may break its users. `kind` is the name of a package kind.
+#[must_use]
+pub fn is_major_upgrade(kind: &str, from: &str, to: &str) -> bool {
+    let kind = PackageKind::ALL.into_iter().find(|known| known.as_str() == kind);
+    kind.is_some_and(|kind| !kind.is_os() && distance(kind, from, to) == "major")
+}
+
+fn distance(kind: PackageKind, from: &str, to: &str) -> &'static str {
+    let (from, to) = (major_minor(from), major_minor(to));
     // npm and Cargo treat each 0.x as incompatible with the others.
-    let is_unstable = from[0] == 0 && matches!(package.kind, PackageKind::Npm | PackageKind::Rust);
+    let is_unstable = from[0] == 0 && matches!(kind, PackageKind::Npm | PackageKind::Rust);
     match (from[0] == to[0], from[1] == to[1]) {
         (true, true) => "patch",
         (true, false) if !is_unstable => "minor",

@@ -24,17 +24,25 @@ pub struct LayerKey {
 
 impl LayerKey {
     /// Returns the key of a layer, or `None` if the source has no blob digest, as in Docker
-    /// archives. Such a layer is always read, because the diff ID alone is unverified.
+    /// archives. See [`LayerCache::has_one_user`].
     #[must_use]
     pub fn of(layer: &LayerSource) -> Option<Self> {
         let LayerSource { place: _, blob, size, encoding, diff_id } = layer;
         Some(Self { blob: (*blob)?, size: *size, encoding: *encoding, diff_id: (*diff_id)? })
     }
 
+    /// Returns the key of a layer in a Docker archive, whose diff ID stands in for the blob digest.
+    pub(crate) fn of_archived(layer: &LayerSource) -> Option<Self> {
+        let diff_id = layer.diff_id?;
+        Some(Self { blob: diff_id, size: layer.size, encoding: Encoding::Detect, diff_id })
+    }
+
     /// Returns true if the digests and size in `facts` match this key.
     #[must_use]
     pub fn is_of(&self, facts: &LayerFacts) -> bool {
-        facts.blob == Some(self.blob)
+        let is_archived = self.blob == self.diff_id && self.encoding == Encoding::Detect;
+
+        (is_archived || facts.blob == Some(self.blob))
             && facts.blob_size == self.size
             && facts.diff_id == Some(self.diff_id)
     }
@@ -56,6 +64,13 @@ pub trait LayerCache: Send + Sync {
 
     /// Stores facts. The cache handles its own failures; the analysis does not depend on it.
     fn put(&self, layer: &LayerKey, catalogers: &str, facts: &LayerFacts);
+
+    /// Returns true if a layer without a blob digest may be found by its diff ID. Docker refuses an
+    /// archive whose layer has another diff ID, so the entry describes what would run. With several
+    /// users, such a claim would reveal another user's layer.
+    fn has_one_user(&self) -> bool {
+        false
+    }
 
     /// Returns true if [`LayerCache::adopt`] can find entries.
     fn is_shared(&self) -> bool {

@@ -15,6 +15,7 @@ pub mod analyze;
 pub mod cache;
 pub mod clamd;
 pub mod crew;
+pub mod entries;
 pub mod error;
 #[cfg_attr(not(target_os = "linux"), path = "isolate/unsupported.rs")]
 pub mod isolate;
@@ -29,6 +30,7 @@ mod archive;
 mod bodies;
 mod document;
 mod index;
+mod local_cache;
 #[cfg_attr(unix, path = "os/unix.rs")]
 #[cfg_attr(windows, path = "os/windows.rs")]
 mod os;
@@ -45,6 +47,7 @@ pub use error::TargetError;
 pub use index::ListedImage;
 #[cfg(target_os = "linux")]
 pub use isolate::{ChildBudget, Isolation};
+pub use local_cache::LocalCache;
 pub use progress::{Progress, ProgressSink, quiet};
 pub use ranges::READ_IN_PART;
 pub use signed::{SignedError, SigningKey, signed_classifiers};

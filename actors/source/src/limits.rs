@@ -148,3 +148,9 @@ pub const MAVEN_FILE_BYTES_MAX: u64 = 8 << 20;
 
 /// Versions of one artifact listed in the local Maven repository. Daily releases come to a few thousand.
 pub const MAVEN_VERSIONS_MAX: usize = 10_000;
+
+/// Maximum size of the layer cache of `kedgectl`. A layer with 50,000 files takes about 1 MiB.
+pub const LOCAL_CACHE_BYTES_MAX: u64 = 256 << 20;
+
+/// Maximum size of one layer's decoded entry in that cache. A larger layer is always read.
+pub const LOCAL_CACHE_ENTRY_BYTES_MAX: usize = 256 << 20;

@@ -1,6 +1,7 @@
 //! Reads one layer on one thread, and on two threads once another thread is free. The first thread
-//! then hashes and decompresses the blob, and the second thread hashes and parses the tar. The
-//! result does not depend on when the second thread joins.
+//! then hashes and decompresses the blob, and the second thread hashes and parses the tar. An
+//! uncompressed layer is hashed only by the first. The result does not depend on when the second
+//! thread joins.
 
 use crate::crew::Crew;
 use crate::limits::PIPELINE_CHUNKS;
@@ -27,7 +28,7 @@ impl Job {
     pub(crate) fn read(self, crew: &Arc<Crew>) -> Result<LayerFacts, LayerError> {
         let Self { reader, encoding, expected, limits } = self;
         let mut decoder = decode(reader, encoding, &expected, &limits)?;
-        let mut walk = LayerWalk::new(&limits);
+        let mut walk = LayerWalk::behind(&decoder, &limits);
         let walked = pump(&mut decoder, &mut walk, crew).map(|()| walk);
         finish_layer(decoder, walked, encoding, expected.diff_id)
     }

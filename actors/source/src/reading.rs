@@ -187,8 +187,13 @@ impl LayerLoader {
         (wanted, given)
     }
 
+    fn key(&self, layer: &LayerSource) -> Option<LayerKey> {
+        let archived = || LayerKey::of_archived(layer).filter(|_| self.cache.has_one_user());
+        LayerKey::of(layer).or_else(archived)
+    }
+
     fn cached(&self, layer: &LayerSource) -> Option<LayerFacts> {
-        let key = LayerKey::of(layer)?;
+        let key = self.key(layer)?;
         let facts = self.cache.get(&key, &self.cache_key())?;
         // The cache is external storage, so verify that the entry matches the request.
         let is_match = key.is_of(&facts)
@@ -324,7 +329,7 @@ impl LayerLoader {
     ) -> Result<LayerFacts, TargetError> {
         // Link names from other layers are not valid for this layer in another image.
         let is_of_image = self.limits.links.as_ref().is_some_and(|links| links.is_of_image());
-        let key = LayerKey::of(layer).filter(|_| !is_of_image);
+        let key = self.key(layer).filter(|_| !is_of_image);
         let Some(key) = key.filter(|key| key.is_of(&facts) && facts.extras.is_cacheable()) else {
             return Ok(facts);
         };

@@ -166,10 +166,8 @@ fn reference(text: &str) -> Result<TargetSpec, SpecError> {
 fn git_place(text: &str) -> GitLocation {
     let split = text.rsplit_once('#').filter(|_| !Path::new(text).is_dir());
     match split {
-        Some((place, revision)) if !revision.is_empty() => {
-            GitLocation { repository: place.to_owned(), revision: Some(revision.to_owned()) }
-        }
-        Some(_) | None => GitLocation { repository: text.to_owned(), revision: None },
+        Some((place, revision)) if !revision.is_empty() => GitLocation::new(place, Some(revision)),
+        Some(_) | None => GitLocation::new(text, None),
     }
 }
 
@@ -205,7 +203,7 @@ impl fmt::Display for TargetSpec {
         let (scheme, path, name) = match self {
             Self::Registry(reference) => return write!(f, "registry:{reference}"),
             Self::Engine { engine, name } => return write!(f, "{engine}:{name}"),
-            Self::Git(GitLocation { repository, revision }) => {
+            Self::Git(GitLocation { repository, revision, .. }) => {
                 write!(f, "git:{}", crate::sources::without_password(repository))?;
                 return revision.as_ref().map_or(Ok(()), |revision| write!(f, "#{revision}"));
             }
@@ -252,7 +250,7 @@ mod tests {
         check(&format!("repo:{root}"), &format!("git:{root}"));
         let place = TargetSpec::parse("repo:git@h.example:x.git").unwrap();
         let repository = "git@h.example:x.git".to_owned();
-        assert_eq!(place, TargetSpec::Git(GitLocation { repository, revision: None }));
+        assert_eq!(place, TargetSpec::Git(GitLocation::new(&repository, None)));
     }
 
     #[test]

@@ -7,23 +7,17 @@ use crate::runtime::shared::{compress_sized, decompress};
 use kedge_artifact::digest::Digest;
 use kedge_cluster::blobs::Derived;
 use kedge_sha256::Sha256;
+use kedge_source::entries::{CHECKSUM_BYTES, Entries, is_intact, touch};
 use std::fs;
-use std::io::{self, Read, Seek, SeekFrom, Write};
+use std::io::{self, Read, Seek, SeekFrom};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::SystemTime;
 
-const CHECKSUM_BYTES: usize = 32;
-
-/// The usual allocation unit of a file system. Most entries are smaller, so the size limit counts
-/// whole blocks. This also limits the number of files.
-const BLOCK_BYTES: u64 = 4_096;
-
-/// The cache directory. Each entry is one file: a SHA-256 checksum followed by the zstd-compressed
-/// content, or by a delta against another entry. Cheap to clone.
+/// The cache directory. An entry is zstd-compressed, or a delta against another entry. Cheap to
+/// clone.
 #[derive(Debug, Clone)]
 pub struct Cache {
-    dir: PathBuf,
+    entries: Entries,
     /// The latest full entry of each group; see [`Cache::put_similar`].
     bases: Arc<quick_cache::sync::Cache<[u8; 32], Base>>,
 }
@@ -40,12 +34,15 @@ impl Cache {
     pub fn open(dir: impl Into<PathBuf>) -> io::Result<Self> {
         let dir = dir.into();
         fs::create_dir_all(&dir)?;
-        Ok(Self { dir, bases: Arc::new(quick_cache::sync::Cache::new(CACHE_BASES_MAX)) })
+        Ok(Self {
+            entries: Entries::new(dir),
+            bases: Arc::new(quick_cache::sync::Cache::new(CACHE_BASES_MAX)),
+        })
     }
 
     #[must_use]
     pub fn dir(&self) -> &Path {
-        &self.dir
+        self.entries.dir()
     }
 
     /// Returns the name by which peers request an entry.
@@ -59,8 +56,7 @@ impl Cache {
     }
 
     fn path_of(&self, name: &[u8; 32]) -> PathBuf {
-        let name = hex(name);
-        self.dir.join(&name[..2]).join(name)
+        self.entries.path(name)
     }
 
     /// Returns the entry for `key`. A corrupt entry, or a delta without its base, is a miss.
@@ -83,16 +79,11 @@ impl Cache {
 
     /// Verifies an entry, marks it as used, and returns the bytes after its checksum.
     fn packed(&self, name: &[u8; 32]) -> Option<Vec<u8>> {
-        let path = self.path_of(name);
-        let mut stored = fs::read(&path).ok()?;
-        if !is_intact(&stored) {
-            tracing::warn!(path = %path.display(), "removing corrupt cache entry");
-            let _ = fs::remove_file(&path);
-            return None;
+        let read = self.entries.read(name);
+        if read.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::InvalidData) {
+            tracing::warn!(path = %self.path_of(name).display(), "removing corrupt cache entry");
         }
-        touch(&path);
-        stored.drain(..CHECKSUM_BYTES);
-        Some(stored)
+        read.ok()
     }
 
     /// Returns true if an entry exists, without verifying it.
@@ -136,7 +127,9 @@ impl Cache {
     }
 
     fn put_packed(&self, name: &[u8; 32], packed: &[u8]) {
-        self.write(name, &[&Sha256::digest(packed), packed]);
+        if let Err(error) = self.entries.write(name, packed) {
+            tracing::warn!(%error, dir = %self.dir().display(), "failed to write to the cache");
+        }
     }
 
     /// Stores a raw entry from a peer; see [`Derived::read`]. Returns false if it is corrupt or a
@@ -145,34 +138,9 @@ impl Cache {
     pub fn put_stored(&self, key: &str, stored: &[u8]) -> bool {
         let is_whole = is_intact(stored) && delta::base_of(&stored[CHECKSUM_BYTES..]).is_none();
         if is_whole {
-            self.write(&Self::name(key), &[stored]);
+            self.put_packed(&Self::name(key), &stored[CHECKSUM_BYTES..]);
         }
         is_whole
-    }
-
-    fn write(&self, name: &[u8; 32], parts: &[&[u8]]) {
-        if let Err(error) = self.try_write(&self.path_of(name), parts) {
-            tracing::warn!(%error, dir = %self.dir.display(), "failed to write to the cache");
-        }
-    }
-
-    fn try_write(&self, path: &Path, parts: &[&[u8]]) -> io::Result<()> {
-        let parent = path.parent().unwrap_or(&self.dir);
-        fs::create_dir_all(parent)?;
-        // Use a unique name, so that concurrent writers of one key do not share a file.
-        let mut nonce = [0_u8; 8];
-        getrandom::fill(&mut nonce).map_err(io::Error::other)?;
-        let temporary = parent.join(format!("tmp-{}", hex(&nonce)));
-        let written = fs::File::create(&temporary)
-            .and_then(|mut file| parts.iter().try_for_each(|part| file.write_all(part)));
-        // No fsync: an entry corrupted by a power failure fails its checksum and is rebuilt.
-        match written.and_then(|()| fs::rename(&temporary, path)) {
-            Ok(()) => Ok(()),
-            Err(error) => {
-                let _ = fs::remove_file(&temporary);
-                Err(error)
-            }
-        }
     }
 
     /// Evicts the least recently used entries until the cache is within its limit, and removes
@@ -183,61 +151,13 @@ impl Cache {
 
     /// Like [`Cache::shrink`], with another limit.
     pub fn shrink_to(&self, bytes_max: u64) -> io::Result<u64> {
-        self.evict(|_| bytes_max)
+        self.entries.evict(|_| bytes_max)
     }
 
     /// Evicts the least recently used entries until `bytes` are freed or the cache is empty.
     pub(crate) fn free(&self, bytes: u64) -> io::Result<u64> {
-        self.evict(|total| total.saturating_sub(bytes))
+        self.entries.evict(|total| total.saturating_sub(bytes))
     }
-
-    /// `limit` maps the cache's current size to its maximum size.
-    fn evict(&self, limit: impl FnOnce(u64) -> u64) -> io::Result<u64> {
-        let mut files = Vec::new();
-        let mut removed = 0;
-        for subdir in fs::read_dir(&self.dir)? {
-            let subdir = subdir?;
-            // Other subdirectories belong to other components.
-            let ours = subdir.file_name().len() == 2;
-            if !ours || !subdir.file_type()?.is_dir() {
-                continue;
-            }
-            for file in fs::read_dir(subdir.path())? {
-                let file = file?;
-                let Ok(metadata) = file.metadata() else { continue };
-                let used = metadata.modified().unwrap_or(SystemTime::UNIX_EPOCH);
-                let name = file.file_name();
-                let unfinished = name.to_string_lossy().starts_with("tmp-");
-                let age = SystemTime::now().duration_since(used).unwrap_or_default();
-                if unfinished && age > crate::limits::COLLECT_AGE_MIN {
-                    removed += u64::from(fs::remove_file(file.path()).is_ok());
-                } else if !unfinished {
-                    files.push((used, metadata.len().next_multiple_of(BLOCK_BYTES), file.path()));
-                }
-            }
-        }
-        let mut total: u64 = files.iter().map(|(_, bytes, _)| bytes).sum();
-        let bytes_max = limit(total);
-        files.sort();
-        for (_, bytes, path) in files {
-            if total <= bytes_max {
-                break;
-            }
-            if fs::remove_file(path).is_ok() {
-                total -= bytes;
-                removed += 1;
-            }
-        }
-        Ok(removed)
-    }
-}
-
-/// Marks a file as recently used. Returns the file if it exists.
-fn touch(path: &Path) -> Option<fs::File> {
-    let file = fs::File::options().read(true).write(true).open(path).ok()?;
-    // On failure, the entry is merely evicted early.
-    let _ = file.set_modified(SystemTime::now());
-    Some(file)
 }
 
 /// Returns the name of the base if a newly opened entry is a delta.
@@ -249,10 +169,6 @@ fn base_of(file: &mut fs::File) -> Option<[u8; 32]> {
 
 fn unpack(name: &[u8; 32], packed: &[u8]) -> Option<Vec<u8>> {
     decompress(Digest::from_bytes(*name), packed).ok()
-}
-
-fn is_intact(stored: &[u8]) -> bool {
-    stored.split_first_chunk().is_some_and(|(sum, packed)| Sha256::digest(packed) == *sum)
 }
 
 impl Derived for Cache {
@@ -281,18 +197,12 @@ impl Derived for Cache {
     }
 }
 
-fn hex(bytes: &[u8]) -> String {
-    use std::fmt::Write as _;
-    bytes.iter().fold(String::new(), |mut text, byte| {
-        let _ = write!(text, "{byte:02x}");
-        text
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::runtime::delta::tests::noise;
+    use kedge_source::entries::BLOCK_BYTES;
+    use std::time::SystemTime;
 
     fn size(cache: &Cache, key: &str) -> u64 {
         fs::metadata(cache.path(key)).unwrap().len()

@@ -9,6 +9,7 @@ use crate::commands::classifiers::ClassifierFlags;
 use crate::commands::contents::{self, TypeFlags};
 use crate::commands::documents::{self, Artifact, SbomOutput, Selection};
 use crate::commands::fix::{self, PlanFlags};
+use crate::commands::scan::cache::CacheFlags;
 use crate::commands::scan::registry::RegistryFlags;
 use crate::commands::scan::target::{self, ResolvedTarget, TargetFlags};
 use crate::exit::{Exit, Failure};
@@ -280,6 +281,7 @@ const FLAGS: TargetFlags = TargetFlags {
     file_list: false,
     package_files: false,
     partial_pull: false,
+    cache: CacheFlags::OFF,
     registry: RegistryFlags::DEFAULT,
 };
 

@@ -2,9 +2,10 @@
 //! (`ui`).
 //!
 //! A `Spec` is one `-o FORMAT[=FILE]` argument. `list` renders API lists and objects in every
-//! format, `plan` renders fix plans, and `table` draws tables.
+//! format, `plan` renders fix plans, `page` wraps prose, and `table` draws tables.
 
 pub(crate) mod list;
+pub(crate) mod page;
 pub(crate) mod plan;
 pub(crate) mod signatures;
 pub(crate) mod table;

@@ -1,71 +1,13 @@
 //! Renders a fix plan for a terminal: in full, or as a few lines that end another command's output.
 
 use crate::limits::{IDS_SHOWN, STEPS_DETAILED, STEPS_SHOWN};
-use crate::output::table::{Cell, Style, Table, Tone, plain};
+use crate::output::page::Page;
+use crate::output::table::{Cell, Style, Table, Tone};
 use crate::text;
 use kedge_api::kedge::fix_plan::{
     FixPlan, FixStep, PackageVulnerabilities, PlanOutcome, PlanVerdict, PolicyReason,
 };
 use kedge_api::kedge::summary::FindingCounts;
-use owo_colors::OwoColorize;
-
-/// Longest line of prose, also without a terminal. Longer lines are hard to read.
-const LINE_CHARS: usize = 100;
-
-/// Lines of sanitized text.
-struct Page {
-    text: String,
-    style: Style,
-}
-
-impl Page {
-    const fn new(style: Style) -> Self {
-        Self { text: String::new(), style }
-    }
-
-    fn heading(&mut self, title: &str) {
-        let title = plain(title);
-        let title = if self.style.color { title.bold().to_string() } else { title };
-        self.text.push_str(&format!("\n{title}\n"));
-    }
-
-    /// Wraps text between words. `prefix` starts the first line, and sets the indent of the others.
-    fn paragraph(&mut self, prefix: &str, text: &str) {
-        let width = self.style.width.map_or(LINE_CHARS, usize::from).min(LINE_CHARS);
-        let indent = prefix.chars().count();
-        let mut column = indent;
-        self.text.push_str(prefix);
-        for word in plain(text).split_whitespace() {
-            let length = word.chars().count();
-            if column > indent && column + 1 + length > width {
-                self.text.push_str(&format!("\n{:indent$}", ""));
-                column = indent;
-            } else if column > indent {
-                self.text.push(' ');
-                column += 1;
-            }
-            self.text.push_str(word);
-            column += length;
-        }
-        self.text.push('\n');
-    }
-
-    /// Adds text that users copy, so it is never wrapped.
-    fn verbatim(&mut self, indent: &str, text: &str) {
-        for line in text.lines() {
-            self.text.push_str(&format!("{indent}{}\n", plain(line)));
-        }
-    }
-
-    fn list(&mut self, title: &str, items: impl IntoIterator<Item = String>) {
-        for (index, item) in items.into_iter().enumerate() {
-            if index == 0 {
-                self.heading(title);
-            }
-            self.paragraph("  - ", &item);
-        }
-    }
-}
 
 /// Returns the summary and the top steps. It has no vulnerability IDs, so that a script that
 /// searches a table for IDs finds no additional lines. `next` explains how to get the whole plan.
@@ -219,7 +161,10 @@ fn one_line(step: &FixStep) -> String {
         0 => String::new(),
         count => format!("; adds {count}"),
     };
-    format!("{} ({}{worst}{added})", step.headline(), text::count(step.fixed.len(), "finding"))
+    let major = if step.compatibility == "major" { "; major upgrade" } else { "" };
+
+    let findings = text::count(step.fixed.len(), "finding");
+    format!("{} ({findings}{worst}{added}{major})", step.headline())
 }
 
 fn remaining(page: &mut Page, reason: &PolicyReason, most: usize) {

@@ -1,6 +1,7 @@
 //! Tables that fit the terminal, with color and with control characters removed.
 
 use crate::limits::CELL_CHARS_MAX;
+use crate::output::page::keep_end;
 use comfy_table::{Attribute, Color, ColumnConstraint, ContentArrangement, Row, Width, presets};
 use kedge_api::kedge::fix_plan::escape_markdown;
 use kedge_artifact::advisory::SeverityRank;
@@ -93,6 +94,8 @@ pub(crate) struct Table {
     pub(crate) wrapped: Vec<&'static str>,
     /// Columns to drop, in order, when the terminal is too narrow.
     pub(crate) spare: Vec<&'static str>,
+    /// A column of names, which lose their start when the terminal is too narrow.
+    pub(crate) names: Option<&'static str>,
 }
 
 /// How a table is drawn.
@@ -201,9 +204,30 @@ impl Table {
         }
     }
 
+    /// Returns the table with names that fit beside the others.
+    fn with_shortened_names(&self, style: Style, shown: &[bool]) -> Option<Self> {
+        let names = self.header.iter().position(|title| Some(title.as_str()) == self.names)?;
+        let width = usize::from(style.width?);
+
+        let others = (0..shown.len()).filter(|at| shown[*at] && *at != names);
+        let taken: usize = others.map(|at| self.least_width(at) + COLUMN_GAP + 1).sum();
+        let room = width.saturating_sub(taken + COLUMN_GAP + 2).max(COLUMN_CHARS);
+
+        let mut table = Self { names: None, ..self.clone() };
+        table.whole.extend(self.names);
+        for cell in table.rows.iter_mut().filter_map(|row| row.get_mut(names)) {
+            cell.text = keep_end(&cell.text, room);
+        }
+        Some(table)
+    }
+
     /// Renders the table for a terminal or log.
     pub(crate) fn text(&self, style: Style) -> String {
         let shown = self.shown(style);
+        if let Some(shortened) = self.with_shortened_names(style, &shown) {
+            return shortened.text(style);
+        }
+
         let is_shown = |at: usize| shown.get(at).copied().unwrap_or(true);
         let places: Vec<usize> = (0..self.header.len()).filter(|at| is_shown(*at)).collect();
         // Omit borders if the terminal has to wrap the lines anyway.

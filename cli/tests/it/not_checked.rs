@@ -14,7 +14,7 @@ fn codes(document: &Value) -> Vec<&str> {
 /// Asserts that the table shows the gap, a gate exits with code 1, and accepting the gap lets it
 /// pass.
 fn assert_gap_reported(home: &Home, target: &str, code: &str) {
-    let gate = home.run(&["scan", target, "--fail-on", "low"]);
+    let gate = home.run(&["scan", target, "--fail-on", "low", "-o", "table"]);
     assert_eq!(gate.code, 1, "{target}: {gate:?}");
     let line = gate.stdout.lines().find(|line| line.starts_with("NOT CHECKED: "));
     assert!(line.is_some_and(|line| line.ends_with(&format!("({code})"))), "{target}: {gate:?}");

@@ -105,7 +105,7 @@ fn a_published_copy_serves_scans_and_updates_only_with_its_key() {
     fs::remove_dir_all(home.path("mirror/security-tracker.debian.org")).unwrap();
     let from = ["--feeds-from", "shared", "--feeds-keys", "ours.pub"];
     assert_eq!(scan(&home, &from), ("critical".into(), vec![]));
-    assert!(!home.path(".cache").exists(), "a scan of a shared copy stores nothing");
+    assert!(!home.path(".cache/kedge/db").exists(), "a scan of a shared copy stores no feed data");
     let refused =
         home.run(&["scan", "app.tar", "--feeds-from", "shared", "--feeds-keys", "other.pub"]);
     assert!(refused.code == 1 && refused.stderr.contains("not trusted"), "{refused:?}");

@@ -30,7 +30,7 @@ fn the_git_remote_or_a_flag_selects_the_source_mapping() {
     let gate = ["scan", "dir:shop", "--policy", "policy.json", "--fail-on-policy"];
 
     let unnamed = home.run(&gate);
-    assert!(unnamed.code == 1 && unnamed.stdout.contains("pass --source-name"), "{unnamed:?}");
+    assert!(unnamed.code == 1 && unnamed.stdout.contains("--source-name"), "{unnamed:?}");
 
     let remote = "[remote \"origin\"]\n\turl = git@git.example.com:acme/shop.git\n";
     fs::write(home.path("shop/.git/config"), remote).unwrap();

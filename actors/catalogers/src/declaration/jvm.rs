@@ -8,6 +8,7 @@ use super::{Declaration, Usage, is_exact, table};
 use crate::java::listed;
 use regex::Regex;
 use std::collections::HashMap;
+use std::ops::Range;
 use std::sync::LazyLock;
 use toml::{Table, Value};
 
@@ -62,13 +63,35 @@ fn add(declaration: &mut Declaration, [group, artifact, version]: [&str; 3], usa
     declaration.add(&format!("{group}:{artifact}"), usage, pinned);
 }
 
+/// Returns the top-level `subprojects` blocks. The lock files of the subprojects list their
+/// dependencies, and Gradle writes none for the root.
+fn subproject_blocks(code: &str) -> Vec<Range<usize>> {
+    let mut blocks = Vec::new();
+    let mut depth = 0_usize;
+    let mut start = None;
+
+    for (at, brace) in code.match_indices(['{', '}']) {
+        if brace == "{" {
+            if depth == 0 {
+                start = code[..at].trim_end().ends_with("subprojects").then_some(at);
+            }
+            depth += 1;
+        } else {
+            depth = depth.saturating_sub(1);
+            blocks.extend(start.take_if(|_| depth == 0).map(|start| start..at));
+        }
+    }
+    blocks
+}
+
 pub(super) fn gradle(text: &str) -> Declaration {
     let code = code(text);
     let variables = variables(&code);
     let mut declaration = Declaration::default();
-    for (_, [configuration, argument]) in
-        GRADLE_DEPENDENCY.captures_iter(&code).map(|it| it.extract())
-    {
+    let for_subprojects = subproject_blocks(&code);
+
+    for found in GRADLE_DEPENDENCY.captures_iter(&code) {
+        let (_, [configuration, argument]) = found.extract();
         let local = ["project", "files", "fileTree", "gradleApi", "localGroovy", "sourceSets"];
         if local.iter().any(|word| argument.starts_with(word)) {
             continue;
@@ -76,9 +99,18 @@ pub(super) fn gradle(text: &str) -> Declaration {
         let is_development = configuration == "classpath"
             || configuration.starts_with("test")
             || configuration.contains("Test");
-        let usage = if is_development { Usage::Development } else { Usage::Required };
+        let start = found.get(1).map_or(0, |it| it.start());
+        let usage = if is_development {
+            Usage::Development
+        } else if for_subprojects.iter().any(|block| block.contains(&start)) {
+            Usage::Conditional
+        } else {
+            Usage::Required
+        };
         declaration.has_development |= is_development;
-        declaration.is_partial |= !is_development;
+        declaration.has_conditional |= usage == Usage::Conditional;
+        declaration.is_partial |= usage == Usage::Required;
+
         let resolved = |version: &str| match version.strip_prefix('$') {
             Some(name) => variables.get(name.trim_matches(['{', '}'])).unwrap_or(&"").to_string(),
             None => version.split('@').next().unwrap_or(version).trim_end_matches('!').to_owned(),

@@ -28,7 +28,7 @@ pub struct Declaration {
     pub pinned: Vec<Package>,
     /// True if there are runtime dependencies that `required` does not list.
     pub is_partial: bool,
-    /// True if some dependencies are needed only for certain platforms or features.
+    /// True if some dependencies are needed only for certain platforms, features or subprojects.
     pub has_conditional: bool,
     pub has_development: bool,
 }

@@ -66,7 +66,8 @@ impl Walk {
         self.packages.extend(repackaged);
 
         let known = &self.packages[own.first..];
-        let in_place = if is_fork(&libraries, known) { Vec::new() } else { unlisted(&libraries, known) };
+        let in_place =
+            if is_fork(&libraries, known) { Vec::new() } else { unlisted(&libraries, known) };
         let relocated = unlisted(&Library::relocated_in(classes), known);
 
         let application = application(&self.packages, own, manifest);

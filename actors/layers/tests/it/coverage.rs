@@ -547,6 +547,20 @@ fn a_lock_file_with_another_version_or_usage_is_stale() {
 }
 
 #[test]
+fn the_locks_of_gradle_subprojects_cover_only_the_block_for_them() {
+    let shared = "subprojects {\n  dependencies {\n    implementation libs.json\n  }\n}\n";
+    let own = format!("{shared}dependencies {{\n  implementation libs.http\n}}\n");
+    let lock = ("app/gradle.lockfile", "a.b:json:1.2.0=runtimeClasspath\nempty=\n");
+
+    assert_eq!(gaps(&project(&[("build.gradle", shared), lock])), NONE);
+    assert_eq!(gaps(&project(&[("build.gradle", shared)])), ["lock_file_missing /build.gradle"]);
+    assert_eq!(
+        gaps(&project(&[("build.gradle", &own), lock])),
+        ["lock_file_missing /build.gradle"]
+    );
+}
+
+#[test]
 fn a_conan_version_range_is_a_gap() {
     let sbom = project(&[("conanfile.txt", "[requires]\nzlib/[>=1.2 <2]\nfmt/10.2.1\n")]);
 

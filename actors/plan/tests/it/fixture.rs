@@ -280,7 +280,10 @@ impl Setup<'_> {
             base,
             candidates,
         };
-        kedge_plan::plan(&asset, &Checks { find: &|sbom| feed.find(sbom), policy, threshold })
+        kedge_plan::plan(
+            &asset,
+            &Checks { find: &|sbom| feed.find(sbom), policy, threshold, accepts_gap: &|_| false },
+        )
     }
 }
 

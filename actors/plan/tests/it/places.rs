@@ -94,3 +94,41 @@ fn the_root_of_a_lock_file_is_not_a_dependency() {
     assert!(direct.via.is_empty());
     assert_eq!(instructions(&direct), ["uv: uv add --package app 'x==1.0.1'"]);
 }
+
+#[test]
+fn yarn_pnpm_and_poetry_get_their_own_commands() {
+    let command = |lock: &str, edges: &[(usize, usize)]| {
+        let npm = |name, path| at(PackageKind::Npm, name, "1.0.0", &[path]);
+        let packages = vec![npm("web", "/package.json"), npm("library", lock), npm("x", lock)];
+        step("npm", packages, edges).instructions.remove(0).text
+    };
+    let (direct, indirect) = (&[(0, 2)][..], &[(0, 1), (1, 2)][..]);
+
+    assert_eq!(command("/yarn.lock", direct), "yarn add x@1.0.1");
+    assert_eq!(
+        command("/yarn.lock", indirect),
+        "npm pkg set 'resolutions[x]=1.0.1' && yarn install"
+    );
+    assert_eq!(command("/pnpm-lock.yaml", direct), "pnpm update --recursive x@1.0.1");
+    assert!(command("/pnpm-lock.yaml", indirect).contains("'pnpm.overrides[x@1.0.0]=1.0.1'"));
+
+    let locked =
+        step("pypi", vec![at(PackageKind::Python, "x", "1.0.0", &["/poetry.lock"])], &[]);
+    assert_eq!(locked.instructions[0].text, "poetry add --lock 'x==1.0.1'");
+}
+
+#[test]
+fn a_command_enters_the_directory_of_its_project_or_is_omitted() {
+    let commands = |path: &str| {
+        let mut sbom = sbom(vec![at(PackageKind::Python, "x", "1.0.0", &[path])]);
+        sbom.target.kind = kedge_artifact::sbom::TargetKind::Directory;
+        let feed = Feed::default().high("pypi x", "CVE-2030-1", &["..1.0.1"]);
+        instructions(&Setup::default().plan(&sbom, &feed).steps[0])
+    };
+
+    assert_eq!(
+        commands("/my api/uv.lock"),
+        ["uv: (cd 'my api' && uv lock --upgrade-package 'x==1.0.1')"]
+    );
+    assert_eq!(commands("/$(id)/uv.lock"), [""; 0]);
+}

@@ -76,8 +76,10 @@ fn a_failure_to_match_the_target_is_not_a_pass() {
         candidates: &[],
     };
     let without_data = |sbom: &Sbom| Feed::default().find(sbom);
-    let plan =
-        kedge_plan::plan(&asset, &Checks { find: &without_data, policy: None, threshold: HIGH });
+    let plan = kedge_plan::plan(
+        &asset,
+        &Checks { find: &without_data, policy: None, threshold: HIGH, accepts_gap: &|_| false },
+    );
     assert_eq!(plan.after_required.verdict, Some(PlanVerdict::Incomplete));
     assert!(plan.after_required.estimate && !plan.not_checked.is_empty());
 }

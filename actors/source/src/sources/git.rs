@@ -29,6 +29,17 @@ pub struct GitLocation {
     pub repository: String,
     /// Branch, tag or commit; `None`: HEAD.
     pub revision: Option<String>,
+    /// The directory or file to read, relative to the repository. It is empty if the revision
+    /// lacks it.
+    pub path: PathBuf,
+}
+
+impl GitLocation {
+    #[must_use]
+    pub fn new(repository: &str, revision: Option<&str>) -> Self {
+        let revision = revision.map(str::to_owned);
+        Self { repository: repository.to_owned(), revision, path: PathBuf::new() }
+    }
 }
 
 /// A temporary checkout, deleted on drop.
@@ -97,7 +108,22 @@ fn check_out(
     git.run(&["checkout", "--quiet", "--detach", "FETCH_HEAD"])?;
     let commit = git.run(&["rev-parse", "HEAD"])?;
     fs::remove_dir_all(tree.join(".git")).map_err(|error| failed(place, error.to_string()))?;
-    Ok(Checkout { inner: DirectorySource::new(tree), commit, _directory: folder })
+
+    let part = part_of(&tree, &place.path).map_err(|error| failed(place, error.to_string()))?;
+    Ok(Checkout { inner: DirectorySource::new(part), commit, _directory: folder })
+}
+
+/// Returns `path` in a checkout, or an empty directory if it is missing or links to another place.
+fn part_of(tree: &Path, path: &Path) -> io::Result<PathBuf> {
+    let tree = fs::canonicalize(tree)?;
+    if let Ok(part) = fs::canonicalize(tree.join(path))
+        && part.starts_with(&tree)
+    {
+        return Ok(part);
+    }
+
+    let empty = tree.with_file_name("empty");
+    fs::create_dir(&empty).map(|()| empty)
 }
 
 /// Validates the repository and returns the URL to pass to `git`.
@@ -252,7 +278,7 @@ mod tests {
 
     #[test]
     fn only_places_that_git_may_be_given() {
-        let check = |text: &str| source(&GitLocation { repository: text.into(), revision: None });
+        let check = |text: &str| source(&GitLocation::new(text, None));
         for good in ["https://h/x.git", "ssh://git@h/x", "git@h:team/x.git", "file:///x"] {
             assert_eq!(check(good).unwrap(), good);
         }
@@ -262,7 +288,7 @@ mod tests {
         }
         let error = check("http://me:secret@h/x").unwrap_err().to_string();
         assert!(!error.contains("secret"), "{error}");
-        let place = GitLocation { repository: "https://me:secret@h/x".into(), revision: None };
+        let place = GitLocation::new("https://me:secret@h/x", None);
         assert_eq!(crate::TargetSpec::Git(place).to_string(), "git:https://***@h/x");
         let text = without_password("fatal: unable to access 'https://me:secret@h/x.git/': no");
         assert!(!text.contains("secret") && text.contains("@h/x.git/"), "{text}");

@@ -114,7 +114,7 @@ fn repository(folder: &Path) {
 }
 
 fn place(folder: &Path, revision: Option<&str>) -> GitLocation {
-    GitLocation { repository: folder.display().to_string(), revision: revision.map(str::to_owned) }
+    GitLocation::new(&folder.display().to_string(), revision)
 }
 
 #[tokio::test]

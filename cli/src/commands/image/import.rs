@@ -3,6 +3,7 @@
 use super::add::{AddArgs, annotations, follow};
 use crate::Session;
 use crate::commands::classifiers::ClassifierFlags;
+use crate::commands::scan::cache::CacheFlags;
 use crate::commands::scan::registry::RegistryFlags;
 use crate::commands::scan::target::{self, Content, Platforms, ResolvedTarget, TargetFlags};
 use crate::commands::waiver::warn_if_pending;
@@ -40,6 +41,7 @@ pub(super) fn flags(platforms: &[String]) -> Result<TargetFlags, Failure> {
         file_list: true,
         package_files: false,
         partial_pull: false,
+        cache: CacheFlags::OFF,
         registry: RegistryFlags::DEFAULT,
     })
 }

@@ -5,6 +5,7 @@
 
 mod add;
 mod ancestors;
+mod baseline;
 mod changes;
 mod content;
 pub(super) mod explain;

@@ -1,5 +1,6 @@
 //! `image check` and `image fix`.
 
+use super::baseline::Comparison;
 use super::names::{is_foreign, name_to_evaluate};
 use super::{find_named, first_sync};
 use crate::Session;
@@ -43,6 +44,9 @@ pub(crate) struct CheckArgs {
     /// Exit with code 2 if the image fails the policy
     #[arg(short = 'f', long, alias = "fail-based-on-results")]
     gate: bool,
+    /// Let the gate pass if this analyzed image has every vulnerability that stops the image
+    #[arg(long, value_name = "IMAGE", conflicts_with = "history")]
+    baseline: Option<String>,
     #[command(flatten)]
     accepted: AllowedGaps,
     #[command(flatten)]
@@ -93,15 +97,20 @@ pub(crate) async fn run(session: &Session, args: CheckArgs) -> Result<Exit, Fail
     let query = CheckQuery {
         interactive: is_foreign(&tag, &image).then_some(true),
         tag,
-        detail: Some(args.detail),
+        detail: Some(args.detail || args.baseline.is_some()),
         history: args.history.then_some(true),
         policy_id: policy_id.clone(),
         kedge_allow_incomplete: args.accepted.query_parameter(),
         base_digest: None,
     };
     let stage = session.ui.stage("Evaluating");
-    let evaluation = check(&client, &image, query).await?;
+    let evaluation = check(&client, &image, query.clone()).await?;
+    let baseline = match &args.baseline {
+        Some(name) => Some(check_baseline(session, &client, name, query).await?),
+        None => None,
+    };
     drop(stage);
+
     let result = latest(&evaluation)?;
     write(session, &args, &image, &evaluation)?;
     let gaps = gaps(result);
@@ -110,7 +119,10 @@ pub(crate) async fn run(session: &Session, args: CheckArgs) -> Result<Exit, Fail
         session.ui.warn(&format!("NOT CHECKED: {gap}"));
     }
     first_sync::warn(session, &client, &gaps).await;
-    if result.status == PolicyStatus::Fail && !args.history && args.output.has_table() {
+
+    let comparison = baseline.as_ref().map(|baseline| Comparison::of(result, baseline));
+    let status = comparison.as_ref().map_or(result.status, |comparison| comparison.status);
+    if status == PolicyStatus::Fail && !args.history && args.output.has_table() {
         let mut command = vec!["image", "fix", &args.image];
         command.extend(args.tag.iter().flat_map(|tag| ["--tag", tag]));
         command.extend(policy_id.iter().flat_map(|id| ["--policy", id]));
@@ -118,7 +130,38 @@ pub(crate) async fn run(session: &Session, args: CheckArgs) -> Result<Exit, Fail
         let request = plan_request(image.image_digest.to_string(), tag, policy_id.clone());
         fix::suggest(session, &command, client.call(request)).await;
     }
-    args.accepted.gate(args.gate, result.status, &gaps)
+
+    if let Some(comparison) = &comparison {
+        report_comparison(session, comparison);
+    }
+    args.accepted.gate(args.gate, status, &gaps)
+}
+
+/// Evaluates the baseline under the image's tag, so that the same rules and exceptions apply.
+async fn check_baseline(
+    session: &Session,
+    client: &Client,
+    name: &str,
+    query: CheckQuery,
+) -> Result<PolicyEvaluationResult, Failure> {
+    let (image, _) = find_named(session, client, name).await?;
+    let query = CheckQuery { interactive: Some(true), ..query };
+    latest(&check(client, &image, query).await?).cloned()
+}
+
+fn report_comparison(session: &Session, comparison: &Comparison<'_>) {
+    let Comparison { new, unchanged_count, fixed_count, .. } = comparison;
+    for finding in new {
+        session
+            .ui
+            .note(&format!("new: {}", with_cve(finding.kedge_cve.as_deref(), &finding.message)));
+    }
+
+    session.ui.note(&format!(
+        "compared with the baseline: {} ({} new, {fixed_count} fixed, {unchanged_count} unchanged)",
+        status(comparison.status),
+        new.len()
+    ));
 }
 
 pub(crate) fn warn_about_problems(

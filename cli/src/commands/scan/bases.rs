@@ -55,15 +55,7 @@ impl LocatedBases {
             let what = format!("--base needs an image, but {} has no layers", image.name);
             return Err(Failure::usage(what).hint("scan the image itself, or omit --base"));
         }
-        let mut flags = TargetFlags {
-            exclude: Vec::new(),
-            secrets: false,
-            package_files: false,
-            ..args.target_flags.clone()
-        };
-        if let Some(platform) = &image.sbom.target.platform {
-            flags.platform.get_or_insert_with(|| Platforms::Some(vec![platform.clone()]));
-        }
+        let mut flags = flags_beside(args, image);
         let mut bases = Vec::new();
         for (text, located) in args.base.iter().zip(self.targets) {
             flags.registry.is_other_registry = registry(&located) != self.registry.as_deref();
@@ -87,7 +79,21 @@ impl LocatedBases {
     }
 }
 
-fn registry(located: &ResolvedTarget) -> Option<&str> {
+/// Returns the flags to read an image that the scanned one is compared with.
+pub(super) fn flags_beside(args: &ScanArgs, image: &Content) -> TargetFlags {
+    let mut flags = TargetFlags {
+        exclude: Vec::new(),
+        secrets: false,
+        package_files: false,
+        ..args.target_flags.clone()
+    };
+    if let Some(platform) = &image.sbom.target.platform {
+        flags.platform.get_or_insert_with(|| Platforms::Some(vec![platform.clone()]));
+    }
+    flags
+}
+
+pub(super) fn registry(located: &ResolvedTarget) -> Option<&str> {
     let ResolvedTarget::Content(TargetSpec::Registry(reference)) = located else { return None };
     Some(&reference.registry)
 }

@@ -34,15 +34,17 @@ pub(super) struct Query<'a> {
     pub(super) args: &'a ScanArgs,
     pub(super) content: &'a Content,
     pub(super) bases: &'a Bases,
+    pub(super) baseline: Option<&'a Sbom>,
     pub(super) options: &'a MatchOptions,
     pub(super) ignored: &'a [IgnoreFile],
     pub(super) policy: Option<&'a Policy>,
 }
 
 impl Query<'_> {
-    /// Returns the SBOMs of the target and of the base images in its fix plan.
+    /// Returns the SBOMs of the target, of its baseline and of the base images in its fix plan.
     pub(super) fn sboms(&self) -> impl Iterator<Item = &Sbom> {
-        self.bases.candidates.iter().map(|base| &base.sbom).chain([&self.content.sbom])
+        let bases = self.bases.candidates.iter().map(|base| &base.sbom);
+        bases.chain(self.baseline).chain([&self.content.sbom])
     }
 
     /// Returns true if the result may depend on whether a vendor plans a fix.

@@ -59,6 +59,32 @@ pub(crate) struct ScanDocument {
     /// The fix plan, with `--fix-plan`.
     #[serde(rename = "fix_plan", skip_deserializing, skip_serializing_if = "Option::is_none")]
     pub(crate) fix_plan: Option<FixPlan>,
+    /// The comparison with `--baseline`. `findings` then has only the new findings.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) baseline: Option<Changes>,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct Changes {
+    /// The argument of `--baseline`.
+    pub(crate) name: String,
+    pub(crate) new_count: usize,
+    pub(crate) unchanged_count: usize,
+    pub(crate) fixed: Vec<api::Finding>,
+    pub(crate) new_gap_count: usize,
+    pub(crate) unchanged_gap_count: usize,
+    pub(crate) fixed_gap_count: usize,
+}
+
+/// Returns true if the bytes claim to be a document that `scan -o json` wrote.
+pub(super) fn is_report(bytes: &[u8]) -> bool {
+    #[derive(Deserialize)]
+    struct Header {
+        kind: String,
+    }
+
+    serde_json::from_slice::<Header>(bytes).is_ok_and(|header| header.kind == KIND)
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -83,6 +109,9 @@ pub(crate) struct SbomSummary {
     pub(crate) digest: String,
     pub(crate) generator: String,
     pub(crate) package_count: usize,
+    /// The packages that were checked, for use as a baseline. Absent before release 0.20.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) packages: Option<Vec<String>>,
 }
 
 impl ScanDocument {
@@ -113,6 +142,7 @@ impl ScanDocument {
                 digest: kedge_artifact::digest::Digest::of(&bytes).to_string(),
                 generator: format!("{} {}", sbom.generator.name, sbom.generator.version),
                 package_count: sbom.packages.len(),
+                packages: None,
             },
             generation: matches.generation.clone(),
             engine: matches.engine.clone(),
@@ -126,6 +156,7 @@ impl ScanDocument {
             secrets: secrets(content),
             signatures: content.attestations.as_ref().map(Into::into),
             fix_plan: None,
+            baseline: None,
         }
     }
 

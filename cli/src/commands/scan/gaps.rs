@@ -1,13 +1,83 @@
-//! Gaps that depend on the flags of a scan.
+//! The gaps of a scan: those that depend on its flags, and those that its gate may pass with.
 
 use super::data::Query;
+use super::ignore::IgnoreFile;
 use super::target::Content;
 use kedge_artifact::advisory::FixState;
 use kedge_artifact::extras::{State, analyzer};
 use kedge_artifact::finding::Matches;
+use kedge_artifact::not_checked::{NotChecked, not_checked};
 use kedge_artifact::problem::Problem;
 use kedge_catalogers::{DEVELOPMENT_NOT_READ, DEVELOPMENT_VERSION_NOT_EXACT, VERSION_NOT_EXACT};
 use kedge_feeds::dataset::Dataset;
+use kedge_policy::Evaluation;
+use std::collections::BTreeSet;
+
+pub(crate) struct Gap {
+    pub(super) problem: Problem,
+    /// Why a gate may pass with this gap.
+    pub(super) excuse: Option<String>,
+}
+
+pub(crate) struct Gaps {
+    /// One entry per kind, with or without an excuse.
+    pub(super) all: Vec<NotChecked>,
+    pub(super) each: Vec<Gap>,
+    /// The kinds that only the policy evaluation has.
+    pub(super) of_policy: Vec<NotChecked>,
+}
+
+pub(super) fn problems<'a>(
+    matches: &'a Matches,
+    content: &'a Content,
+) -> impl Iterator<Item = &'a Problem> {
+    matches.problems.iter().chain(&content.sbom.problems).chain(&content.notes)
+}
+
+impl Gaps {
+    /// `unchanged` has the gaps that the baseline has too.
+    pub(super) fn new<'a>(
+        problems: impl Iterator<Item = &'a Problem>,
+        policy: Option<&Evaluation>,
+        files: &[IgnoreFile],
+        unchanged: &[&Problem],
+    ) -> Self {
+        let gaps: BTreeSet<&Problem> = problems.filter(|problem| problem.is_gap()).collect();
+        let unchanged: BTreeSet<&Problem> = unchanged.iter().copied().collect();
+        let mut all = not_checked(gaps.iter().copied());
+
+        // The evaluation repeats the gaps of the vulnerability data.
+        let mut of_policy = policy.map(Evaluation::not_checked).unwrap_or_default();
+        of_policy.retain(|gap| all.iter().all(|known| known.code != gap.code));
+
+        let with_excuse = |problem: &Problem| {
+            let accepted = files.iter().find_map(|file| file.excuse(problem));
+            let in_baseline =
+                || unchanged.contains(problem).then(|| "also in the baseline".to_owned());
+            Gap { problem: problem.clone(), excuse: accepted.or_else(in_baseline) }
+        };
+        let mut each: Vec<Gap> = gaps.into_iter().map(with_excuse).collect();
+        each.sort_by_key(|gap| all.iter().position(|kind| kind.code == gap.problem.code));
+
+        all.extend(of_policy.iter().cloned());
+        Self { all, each, of_policy }
+    }
+
+    /// Returns the kinds of gap that have no excuse.
+    pub(super) fn open(&self) -> Vec<NotChecked> {
+        [not_checked(self.open_problems()), self.of_policy.clone()].concat()
+    }
+
+    pub(super) fn open_problems(&self) -> impl Iterator<Item = &Problem> {
+        self.each.iter().filter(|gap| gap.excuse.is_none()).map(|gap| &gap.problem)
+    }
+
+    /// Returns true if there are gaps with this code, and each has an excuse.
+    pub(super) fn excuses(&self, code: &str) -> bool {
+        let mut gaps = self.each.iter().filter(|gap| gap.problem.code == code).peekable();
+        gaps.peek().is_some() && gaps.all(|gap| gap.excuse.is_some())
+    }
+}
 
 /// Returns the gaps that only matter with the given flags.
 pub(super) fn of_query(query: &Query<'_>, matches: &Matches, dataset: &Dataset) -> Vec<Problem> {

@@ -1,16 +1,19 @@
-//! `--ignore-file`: reviewed and accepted vulnerabilities, one per line.
+//! `--ignore-file`: reviewed and accepted vulnerabilities, one per line. `accepted` parses the lines
+//! about gaps.
 //!
 //! ```text
 //! CVE-2030-1 openssl until=2030-06-30  # not reachable, see ticket 12
 //! CVE-2030-2,CVE-2030-3 Jinja2,lodash@4.17.20
 //! ```
 
+use super::accepted::AcceptedGap;
 use super::subject::{Copies, Subject};
 use super::{grype, trivyignore};
 use crate::exit::Failure;
 use crate::{Session, input, text};
 use kedge_artifact::finding::{Matches, Suppressed};
 use kedge_artifact::package::PackageKind;
+use kedge_artifact::problem::Problem;
 use kedge_artifact::sbom::Sbom;
 use kedge_artifact::time::Timestamp;
 use kedge_catalogers::yaml;
@@ -46,6 +49,7 @@ pub(crate) struct IgnoreFile {
     name: String,
     entries: Vec<Entry>,
     rules: Vec<grype::Rule>,
+    gaps: Vec<AcceptedGap>,
 }
 
 /// Returns true for a YAML file. A native ignore file may have any name, so the content
@@ -81,6 +85,7 @@ impl IgnoreFile {
         let bytes = input::text(path)?;
         let content = &*String::from_utf8_lossy(&bytes);
         let invalid = |what: String| Failure::error(what).code("ignore_file_invalid");
+        let mut gaps = Vec::new();
         let (entries, rules) = if is_yaml(path, content) {
             let read = parse_yaml(content).map_err(|what| invalid(format!("{name}: {what}")))?;
             for warning in &read.warnings {
@@ -92,11 +97,12 @@ impl IgnoreFile {
                 path.file_name().is_some_and(|it| it.to_string_lossy().contains("trivyignore"));
             let entries =
                 if is_trivy { parse(&trivyignore::to_native(content)) } else { parse(content) };
+            gaps = parse_gaps(content).map_err(|what| invalid(format!("{name}:{what}")))?;
             (entries.map_err(|what| invalid(format!("{name}:{what}")))?, Vec::new())
         };
-        let count = text::count(entries.len() + rules.len(), "entry");
+        let count = text::count(entries.len() + rules.len() + gaps.len(), "entry");
         session.ui.finished("Ignore file", &format!("{name}, {count}"));
-        Ok(Self { name, entries, rules })
+        Ok(Self { name, entries, rules, gaps })
     }
 
     pub(crate) fn uses_paths(&self) -> bool {
@@ -115,6 +121,27 @@ impl IgnoreFile {
             matches.findings.iter().map(|it| Subject::local(it, &copies)).collect();
         let suppressed = matches.suppressed.iter().map(|it| Subject::local(&it.finding, &copies));
         self.warn(session, &findings, &suppressed.collect::<Vec<_>>());
+    }
+
+    /// Returns the place, expiry and reason of the entry that accepts a gap.
+    pub(super) fn excuse(&self, gap: &Problem) -> Option<String> {
+        let now = text::now();
+        let entry = self.gaps.iter().find(|it| it.until > now && it.is_about(gap))?;
+
+        let until = text::date(entry.until);
+        Some(format!("accepted in {}:{} until {until}: {}", self.name, entry.line, entry.reason))
+    }
+
+    /// Warns about the entries for gaps that have expired or match no gap.
+    pub(super) fn check_gap_use(&self, session: &Session, gaps: &[&Problem]) {
+        for entry in &self.gaps {
+            let start = format!("{}:{}: the entry for {}", self.name, entry.line, entry.code);
+            if entry.until <= text::now() {
+                session.ui.warn(&format!("{start} has expired and no longer applies"));
+            } else if !gaps.iter().any(|gap| entry.is_about(gap)) {
+                session.ui.warn(&format!("{start} matches no gap"));
+            }
+        }
     }
 
     /// Moves ignored findings to the suppressed list.
@@ -263,7 +290,9 @@ fn parse(content: &str) -> Result<Vec<Entry>, String> {
     let mut entries = Vec::new();
     for (index, text) in content.lines().enumerate() {
         let line = index + 1;
-        entries.extend(parse_line(line, text).map_err(|what| format!("{line}: {what}"))?);
+        if AcceptedGap::parse(line, text).is_none() {
+            entries.extend(parse_line(line, text).map_err(|what| format!("{line}: {what}"))?);
+        }
         if line.max(entries.len()) > LINES_MAX {
             return Err(format!(
                 "{line}: more than {LINES_MAX} lines or IDs; use a policy instead"
@@ -273,6 +302,18 @@ fn parse(content: &str) -> Result<Vec<Entry>, String> {
     Ok(entries)
 }
 
+fn parse_gaps(content: &str) -> Result<Vec<AcceptedGap>, String> {
+    let parse = |(text, line)| {
+        Some(AcceptedGap::parse(line, text)?.map_err(|what| format!("{line}: {what}")))
+    };
+    content.lines().zip(1..=LINES_MAX).filter_map(parse).collect()
+}
+
+pub(super) fn expiry(date: &str) -> Result<Timestamp, String> {
+    let start_of_day = format!("{date}T00:00:00Z").parse();
+    start_of_day.map_err(|_| format!("'{date}' is not a date like 2030-12-31"))
+}
+
 fn parse_line(line: usize, whole: &str) -> Result<Vec<Entry>, String> {
     let (text, reason) = whole.split_once('#').unwrap_or((whole, ""));
     let (mut ids, mut packages, mut until) = (Vec::new(), Vec::new(), None);
@@ -280,8 +321,7 @@ fn parse_line(line: usize, whole: &str) -> Result<Vec<Entry>, String> {
         for (index, word) in item.split_whitespace().enumerate() {
             // `exp:` is the syntax of `.trivyignore`.
             if let Some(date) = word.strip_prefix("until=").or_else(|| word.strip_prefix("exp:")) {
-                let end = format!("{date}T00:00:00Z").parse();
-                until = Some(end.map_err(|_| format!("'{date}' is not a date like 2030-12-31"))?);
+                until = Some(expiry(date)?);
             } else if packages.is_empty() && (ids.is_empty() || is_id(word)) {
                 ids.push(word);
             } else if is_id(word) {

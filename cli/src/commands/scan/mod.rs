@@ -3,23 +3,32 @@
 //! `target` turns the argument into an SBOM and `data` provides the vulnerability database, which
 //! `on_demand` fills. After
 //! matching, VEX documents (`vex`), ignore files (`ignore`, `grype`) and flags (`waivers`) move
-//! findings to the suppressed list. `policy` evaluates the verdict, and `plan` computes the fix plan, with the base
-//! images from `bases`. `render`, `document` and `reports` write the result. `signatures` verifies
+//! findings to the suppressed list. So does `changes`, for the findings that the `baseline` has
+//! too. `policy` evaluates the verdict, and `plan` computes the fix plan, with the base
+//! images from `bases`. `render`, `grouped`, `summary`, `document` and `reports` write the result.
+//! `signatures` verifies
 //! the attachments of an image before matching.
 //!
 //! A *gap* is something that could not be checked. A *CI gate* is a `--fail-on` flag. It does not
 //! pass while there is a gap, unless the user accepts the gap.
 
+mod accepted;
+mod arguments;
+mod baseline;
 mod bases;
+pub(crate) mod cache;
+mod changes;
 mod data;
 pub(crate) mod document;
 mod gaps;
 mod gate;
+mod grouped;
 mod grype;
 pub(crate) mod ignore;
 mod on_demand;
 mod plan;
 mod policy;
+mod progress;
 mod purl;
 pub(crate) mod registry;
 pub(crate) mod render;
@@ -28,199 +37,38 @@ mod schemes;
 pub(crate) mod signatures;
 mod source_name;
 pub(crate) mod subject;
+mod summary;
 pub(crate) mod target;
 pub(crate) mod trivy;
 mod trivyignore;
 mod vex;
 mod waivers;
 
-use crate::commands::db::shared::SharedFlags;
-use crate::commands::db::{DatabaseFlags, MirrorFlags};
+pub(crate) use arguments::{ScanArgs, fix_state, severity};
+
 use crate::exit::{Exit, Failure};
-use crate::not_checked::AllowedGaps;
 use crate::output::Spec;
 use crate::text;
 use crate::{Session, input};
-use clap::Args;
+use baseline::{LocatedBaseline, ReadBaseline};
 use data::Advisories;
+use gaps::Gaps;
 use ignore::IgnoreFile;
-use kedge_artifact::advisory::{FixState, SeverityRank};
 use kedge_artifact::finding::Matches;
-use kedge_assess::Name;
 use kedge_feeds::dataset::Dataset;
 use kedge_matcher::MatchOptions;
 use kedge_policy::{Evaluation, Policy, PolicyDocument};
 use policy::Subject;
 use render::{Outcome, ScanFormat};
-use signatures::{Signers, TrustFlags};
-use std::path::{Path, PathBuf};
+use signatures::Signers;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
-use target::{Content, ResolvedTarget, TargetFlags};
+use target::{Content, TargetFlags};
 use waivers::ScanWaivers;
 
 /// Data older than this gets a warning: the largest feeds change daily.
 const STALE_AFTER: Duration = Duration::from_secs(5 * 86_400);
-
-const NOTES: &str = "\
-See also: kedgectl help targets, kedgectl help formats, kedgectl help exit-codes";
-
-/// Scan an image, archive, directory or SBOM for vulnerabilities, without a server
-#[derive(Debug, Args)]
-#[command(after_help = NOTES)]
-pub(crate) struct ScanArgs {
-    /// Image reference, path, SCHEME:PLACE, or - for an SBOM on standard input
-    target: String,
-    /// Use the image from the local Docker daemon if it is there, instead of the registry
-    #[arg(long)]
-    prefer_docker: bool,
-    /// Output format; FORMAT=FILE writes to a file (repeatable; see 'kedgectl help formats')
-    #[arg(short = 'o', long = "output", value_name = "FORMAT[=FILE]")]
-    output: Vec<trivy::Output>,
-    /// The outputs of `-o` and `--format`, or the default
-    #[arg(skip)]
-    specs: Vec<Spec<ScanFormat>>,
-    /// Exit with code 2 if a finding has this severity or higher
-    #[arg(short = 'f', long, value_name = "SEVERITY", value_parser = trivy::gate_severity)]
-    fail_on: Option<SeverityRank>,
-    /// Exit with code 2 if a finding is known to be exploited (CISA KEV)
-    #[arg(long)]
-    fail_on_kev: bool,
-    #[command(flatten)]
-    accepted: AllowedGaps,
-    /// Scan for secrets and exit with code 2 if any are found
-    #[arg(long)]
-    fail_on_secrets: bool,
-    /// Suppress findings below this severity. A list such as high,critical keeps exactly those
-    #[arg(short = 's', long, value_name = "SEVERITY", value_delimiter = ',', value_parser = severity)]
-    severity: Vec<SeverityRank>,
-    /// Suppress the vulnerabilities listed in this file (repeatable). Each line has an ID, then
-    /// optionally PACKAGE, until=DATE and # REASON. Also reads the ignore files of Grype and Trivy.
-    /// Without this flag, .kedgeignore is read if it exists
-    #[arg(long, alias = "ignorefile", value_name = "FILE")]
-    ignore_file: Vec<PathBuf>,
-    /// Suppress findings that have no fix, except malware
-    #[arg(long, alias = "fixable")]
-    only_fixed: bool,
-    /// Suppress findings by fix state: fixed, not-fixed, wont-fix, deferred, unknown
-    #[arg(long, value_name = "STATE,…", value_delimiter = ',', value_parser = fix_state)]
-    ignore_states: Vec<FixState>,
-    /// Report CVE IDs instead of advisory IDs
-    #[arg(long)]
-    by_cve: bool,
-    /// Include development dependencies
-    #[arg(long)]
-    dev: bool,
-    /// Override the detection of extended support (RHEL EUS and E4S, Ubuntu ESM, SUSE LTSS)
-    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true", require_equals = true)]
-    extended_support: Option<bool>,
-    /// List suppressed findings and the rule that suppressed each
-    #[arg(long)]
-    show_suppressed: bool,
-    /// Apply a VEX document: OpenVEX, CSAF or CycloneDX JSON (repeatable)
-    #[arg(long, value_name = "FILE")]
-    vex: Vec<PathBuf>,
-    /// Evaluate the target against this policy file
-    #[arg(long, value_name = "FILE")]
-    policy: Option<PathBuf>,
-    /// Name of a directory or SBOM for the policy's source mappings (default: its Git remote)
-    #[arg(long, value_name = "HOST/REPOSITORY[@REVISION]", value_parser = source_name::parse)]
-    source_name: Option<Name>,
-    /// Exit with code 2 if the verdict is stop (or warn); uses the default policy without --policy
-    #[arg(long, value_name = "ACTION", num_args = 0..=1, default_missing_value = "stop", value_parser = ["stop", "warn"])]
-    fail_on_policy: Option<String>,
-    /// Show the whole fix plan: after the table, as fix_plan in JSON, and instead of the findings in
-    /// Markdown
-    #[arg(long)]
-    fix_plan: bool,
-    /// Compare base images in the fix plan: pass the current base image and each image that could
-    /// replace it (repeatable; implies --fix-plan)
-    #[arg(long, value_name = "REF")]
-    base: Vec<String>,
-    /// Fail if the vulnerability data is older than this, such as 12h or 5d
-    #[arg(long, value_name = "AGE", value_parser = text::duration)]
-    max_db_age: Option<Duration>,
-    /// Do not download vulnerability data; connect only to the target's registry
-    #[arg(long)]
-    offline: bool,
-    /// Download all of NVD, which covers binaries that other feeds lack. A CI gate that needs this
-    /// data implies the flag. Has no effect if 'db update' or 'db import' created the database
-    #[arg(long, conflicts_with = "offline")]
-    fetch_nvd: bool,
-    /// Never send the IDs of the CVEs that were found to NVD; download its yearly files instead
-    #[arg(long, env = "KEDGE_NO_CVE_LOOKUP", hide_env_values = true, value_parser = clap::builder::FalseyValueParser::new())]
-    no_cve_lookup: bool,
-    /// Also match Alpine packages against NVD, to find CVEs that Alpine has not fixed. Implies
-    /// --fetch-nvd for Alpine images, and can report false positives
-    #[arg(long)]
-    alpine_unfixed: bool,
-    #[command(flatten)]
-    trust: TrustFlags,
-    #[command(flatten)]
-    trivy: trivy::TrivyFlags,
-    #[command(flatten)]
-    mirror: MirrorFlags,
-    #[command(flatten)]
-    shared: SharedFlags,
-    #[command(flatten)]
-    target_flags: TargetFlags,
-    #[command(flatten)]
-    database: DatabaseFlags,
-}
-
-impl ScanArgs {
-    fn hides(&self, severity: SeverityRank) -> bool {
-        match self.severity.as_slice() {
-            [] => false,
-            [least] => severity < *least,
-            listed => !listed.contains(&severity),
-        }
-    }
-
-    fn match_options(&self) -> MatchOptions {
-        MatchOptions {
-            by_cve: self.by_cve,
-            development: self.dev,
-            kernel_headers: self.show_suppressed,
-            extended_support: self.extended_support,
-            nvd_for_alpine: self.alpine_unfixed,
-            ..MatchOptions::default()
-        }
-    }
-
-    const fn wants_plan(&self) -> bool {
-        self.fix_plan || !self.base.is_empty()
-    }
-
-    async fn open(
-        &self,
-        session: &Session,
-        text: &str,
-        located: ResolvedTarget,
-        flags: &TargetFlags,
-    ) -> Result<Content, Failure> {
-        match self.prefer_docker {
-            true => target::open_preferring_docker(session.ui, text, located, flags).await,
-            false => target::open(session.ui, located, flags).await,
-        }
-    }
-}
-
-pub(crate) fn severity(text: &str) -> Result<SeverityRank, String> {
-    SeverityRank::parse(text)
-        .ok_or_else(|| "use negligible, low, medium, high, critical or unknown".to_owned())
-}
-
-pub(crate) fn fix_state(text: &str) -> Result<FixState, String> {
-    match text.replace('_', "-").as_str() {
-        "fixed" => Ok(FixState::Fixed),
-        "not-fixed" => Ok(FixState::NotFixed),
-        "wont-fix" => Ok(FixState::WontFix),
-        "deferred" => Ok(FixState::Deferred),
-        "unknown" => Ok(FixState::Unknown),
-        _ => Err("use fixed, not-fixed, wont-fix, deferred or unknown".to_owned()),
-    }
-}
 
 pub(crate) async fn run(session: &Session, mut args: ScanArgs) -> Result<Exit, Failure> {
     trivy::warn_about_variables(session.ui);
@@ -233,6 +81,8 @@ pub(crate) async fn run(session: &Session, mut args: ScanArgs) -> Result<Exit, F
     args.target_flags.secrets |= policy.as_ref().is_some_and(|it| it.document().needs_secrets());
     let located = target::locate(&args.target)?;
     let bases = bases::LocatedBases::new(&args, &located)?;
+    let baseline = args.baseline.as_deref().map(|text| LocatedBaseline::new(text, &located));
+    let baseline = baseline.transpose()?;
     plan::check_outputs(&args)?;
     let statements = vex::Documents::read(session, &args.vex, &located)?;
     let ignored = IgnoreFile::read_all(session, &args.ignore_file)?;
@@ -240,11 +90,18 @@ pub(crate) async fn run(session: &Session, mut args: ScanArgs) -> Result<Exit, F
     let data = data::Data::open(session, &args)?;
     let root = if signers.need_public_root() { data.trusted_root(session).await? } else { None };
     let trust = signers.trust(root.as_deref())?;
+
     let mut content = args.open(session, &args.target, located, &args.target_flags).await?;
     let registry = &args.target_flags.registry;
     let attached_vex =
         signatures::apply(session, trust.as_ref(), policy.as_ref(), registry, &mut content).await?;
     let bases = bases.read(session, &args, &content).await?;
+    let baseline = match baseline {
+        Some(located) => Some(located.read(session, &args, &content).await?),
+        None => None,
+    };
+
+    let earlier = baseline.as_ref().and_then(ReadBaseline::sbom);
     let options = MatchOptions {
         vex: statements.sources(),
         attached_vex,
@@ -255,38 +112,77 @@ pub(crate) async fn run(session: &Session, mut args: ScanArgs) -> Result<Exit, F
         args: &args,
         content: &content,
         bases: &bases,
+        baseline: earlier,
         options: &options,
         ignored: &ignored,
         policy: policy.as_ref(),
     };
     let (advisories, mut matches) = data.find(session, &query).await?;
     super::db::warn_about_formats(session, advisories.dataset.manifest());
+    statements.check_use(session, &mut matches);
     let gaps = gaps::of_query(&query, &matches, &advisories.dataset);
     content.notes.extend(gaps);
-    let published = policy::published(policy.as_ref(), &advisories.dataset, &content)?;
-    statements.check_use(session, &mut matches);
-    let waivers = ScanWaivers { files: &ignored, args: &args };
-    waivers.check_use(session, &content.sbom, &matches);
-    waivers.suppress(&content.sbom, &mut matches);
-    session.ui.finished("Findings", &counts(&matches));
-    let stale = check_age(session, &matches, args.max_db_age);
-    let subject = Subject::new(&content, args.source_name.as_ref(), published.as_ref());
-    let evaluation = policy.as_ref().map(|policy| subject.verdict(policy, &matches));
-    let planner = plan::Planner {
+
+    let query = data::Query {
         args: &args,
         content: &content,
         bases: &bases,
+        baseline: earlier,
         options: &options,
+        ignored: &ignored,
+        policy: policy.as_ref(),
+    };
+    conclude(session, &query, baseline.as_ref(), advisories, matches).await
+}
+
+/// Applies the waivers and the policy to the matches, writes the result and applies the gates.
+async fn conclude(
+    session: &Session,
+    query: &data::Query<'_>,
+    baseline: Option<&ReadBaseline>,
+    mut advisories: Advisories<'_>,
+    mut matches: Matches,
+) -> Result<Exit, Failure> {
+    let data::Query { args, content, bases, options, ignored, policy, .. } = *query;
+    let baseline = match baseline {
+        Some(read) => Some(read.matched(session, content, &mut advisories, options).await?),
+        None => None,
+    };
+
+    let waivers = ScanWaivers { files: ignored, args, baseline: baseline.as_ref() };
+    waivers.check_use(session, content, &matches);
+    waivers.suppress(&content.sbom, &mut matches);
+    session.ui.finished("Findings", &counts(&matches));
+    let stale = check_age(session, &matches, args.max_db_age);
+
+    let published = policy::published(policy, &advisories.dataset, content)?;
+    let subject = Subject::new(content, args.source_name.as_ref(), published.as_ref());
+    let subject = subject.after(query.baseline);
+    let evaluation = policy.map(|policy| subject.verdict(policy, &matches));
+
+    let unchanged = baseline.as_ref().map(|it| it.unchanged_gaps(&content.sbom, &matches));
+    let problems = gaps::problems(&matches, content);
+    let gaps = Gaps::new(problems, evaluation.as_ref(), ignored, &unchanged.unwrap_or_default());
+
+    let planner = plan::Planner {
+        args,
+        content,
+        bases,
+        options,
         waivers,
         matches: &matches,
-        policy: policy.as_ref().zip(evaluation.as_ref()),
+        gaps: &gaps,
+        policy: policy.zip(evaluation.as_ref()),
         subject: &subject,
     };
     let plan = planner.run(session, advisories).await?;
-    let gaps = render::gaps(&matches, &content, evaluation.as_ref());
+
+    let named = baseline.as_ref().zip(args.baseline.as_deref());
+    let changes = named.map(|(baseline, name)| baseline.changes(name, content, &matches));
     let outcome = Outcome {
         gaps: &gaps,
-        content: &content,
+        changes: changes.as_ref(),
+        content,
         matches: &matches,
         policy: evaluation.as_ref(),
         development: content.development_count().filter(|_| !args.dev),
@@ -296,7 +192,7 @@ pub(crate) async fn run(session: &Session, mut args: ScanArgs) -> Result<Exit, F
     };
     write(session, &args.specs, &outcome)?;
     stale?;
-    gate::apply(session, &args, &outcome)
+    gate::apply(session, args, &outcome)
 }
 
 /// Writes each output, and prints to standard error the parts of the result that no output shows.
@@ -305,7 +201,7 @@ fn write(
     specs: &[Spec<ScanFormat>],
     outcome: &Outcome<'_>,
 ) -> Result<(), Failure> {
-    if !specs.iter().any(|spec| matches!(spec.format, ScanFormat::Table | ScanFormat::Wide)) {
+    if !specs.iter().any(|spec| spec.format.is_text()) {
         print_secrets(session, outcome.content);
     }
     if session.ui.verbose {
@@ -313,16 +209,21 @@ fn write(
             session.ui.note(&gap);
         }
     }
+
+    let with_unchanged = outcome.changes.map(|_| changes::with_unchanged(outcome.matches));
+    let whole = Outcome { matches: with_unchanged.as_ref().unwrap_or(outcome.matches), ..*outcome };
     for spec in specs {
+        let outcome = if spec.format.lists_unchanged() { &whole } else { outcome };
         outcome.write(session.out, spec)?;
     }
+
     if specs.iter().any(|spec| spec.format == ScanFormat::Sarif)
-        && let Some(warning) = reports::sarif::omission(outcome.matches.findings.len())
+        && let Some(warning) = reports::sarif::omission(whole.matches.findings.len())
     {
         session.ui.warn(&warning);
     }
     if specs.iter().any(|spec| matches!(spec.format, ScanFormat::Sarif | ScanFormat::Gitlab))
-        && let Some(warning) = outcome.report().omitted_copies()
+        && let Some(warning) = whole.report().omitted_copies()
     {
         session.ui.warn(&warning);
     }
@@ -331,8 +232,8 @@ fn write(
         if let Some(line) = outcome.development_line() {
             session.ui.note(&line);
         }
-        for gap in outcome.gaps {
-            session.ui.warn(&format!("NOT CHECKED: {gap}"));
+        for line in outcome.gap_lines() {
+            session.ui.warn(&line);
         }
     }
     Ok(())

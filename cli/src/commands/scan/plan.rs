@@ -4,6 +4,7 @@ use super::ScanArgs;
 use super::bases::Bases;
 use super::data::Advisories;
 use super::document::secrets;
+use super::gaps::Gaps;
 use super::policy::Subject;
 use super::render::ScanFormat;
 use super::target::Content;
@@ -27,6 +28,7 @@ pub(super) struct Planner<'a> {
     pub(super) options: &'a MatchOptions,
     pub(super) waivers: ScanWaivers<'a>,
     pub(super) matches: &'a Matches,
+    pub(super) gaps: &'a Gaps,
     pub(super) policy: Option<(&'a Policy, &'a Evaluation)>,
     pub(super) subject: &'a Subject<'a>,
 }
@@ -37,7 +39,7 @@ pub(super) fn check_outputs(args: &ScanArgs) -> Result<(), Failure> {
         return Ok(());
     }
     let failure = Failure::usage("no output format can show the fix plan of --fix-plan or --base");
-    Err(failure.hint("add -o with table, wide, json, markdown or sarif"))
+    Err(failure.hint("add -o with grouped, table, wide, json, markdown or sarif"))
 }
 
 impl Planner<'_> {
@@ -73,7 +75,7 @@ impl Planner<'_> {
     }
 
     fn compute(&self, advisories: &Advisories<'_>) -> FixPlan {
-        let Self { args, content, bases, options, waivers, matches, policy, subject } = *self;
+        let Self { args, content, bases, options, waivers, matches, gaps, policy, subject } = *self;
         let adjustments = Adjustments { waivers: Some(&waivers), ..options.into() };
         let find = |sbom: &Sbom| advisories.finder().find(sbom, adjustments);
         let evaluate = |prediction: &Prediction<'_>| {
@@ -107,7 +109,9 @@ impl Planner<'_> {
             known_exploited: args.fail_on_kev,
             secret_count: secrets.map_or(0, |found| found.len()),
         };
-        let mut plan = kedge_plan::plan(&asset, &Checks { find: &find, policy, threshold });
+        let accepts_gap = &|code: &str| args.accepted.accepts(code) || gaps.excuses(code);
+        let checks = Checks { find: &find, policy, threshold, accepts_gap };
+        let mut plan = kedge_plan::plan(&asset, &checks);
         // Markdown output has only the plan, so the plan repeats this remark of the table.
         if let Some(count) = content.development_count().filter(|_| !args.dev) {
             let packages = text::count(count, "development package");

@@ -39,6 +39,7 @@ pub(super) struct Subject<'a> {
     /// `None` for an image.
     source: Option<Name>,
     published: Option<&'a PublishedVersions>,
+    previous: Previous<'a>,
 }
 
 impl<'a> Subject<'a> {
@@ -59,7 +60,12 @@ impl<'a> Subject<'a> {
 
         let is_image = has_image_name || content.sbom.target.kind == TargetKind::Image;
         let source = source.cloned().or_else(|| (!is_image).then(|| source_name::of(content)));
-        Self { content, name, source, published }
+        Self { content, name, source, published, previous: Previous::Unknown }
+    }
+
+    /// Uses a baseline as the previous image, for `only_new` and `tag_drift`.
+    pub(super) fn after(self, baseline: Option<&'a Sbom>) -> Self {
+        Self { previous: baseline.map_or(Previous::Unknown, Previous::Sbom), ..self }
     }
 
     /// Evaluates the target as it is.
@@ -137,7 +143,7 @@ impl<'a> Subject<'a> {
             digest: &digest,
             sbom,
             added_at: None,
-            previous: Previous::Unknown,
+            previous: self.previous,
             context,
         };
         Assessment { asset, findings: matches }.verdict(policy, text::now()).evaluation

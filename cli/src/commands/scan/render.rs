@@ -1,11 +1,14 @@
 //! Renders a scan result in each output format.
 
-use super::document::{ScanDocument, secrets};
-use super::reports;
+use super::document::{Changes, ScanDocument, secrets};
+use super::gaps::Gaps;
+use super::grouped::{self, Row};
 use super::subject::Copies;
 use super::target::Content;
+use super::{changes, reports};
 use crate::exit::Failure;
 use crate::not_checked::repeats_gap;
+use crate::output::page::Page;
 use crate::output::table::{Cell, Table, Tone, plain};
 use crate::output::{Out, Spec, named, plan, pretty};
 use kedge_api::kedge::findings::convert::{fix_word, weight_word};
@@ -14,29 +17,18 @@ use kedge_api::kedge::fix_plan::{FixPlan, PlanVerdict};
 use kedge_artifact::advisory::{Scope, SeverityRank};
 use kedge_artifact::extras::{State, analyzer};
 use kedge_artifact::finding::{Finding, Matches};
-use kedge_artifact::not_checked::{NotChecked, not_checked};
-use kedge_artifact::problem::Problem;
-use kedge_layers::tree::PATHS_EXCLUDED;
-use kedge_matcher::{GO_BY_VERSION, KERNEL_HEADERS_SUPPRESSED, OS_BY_NVD};
 use kedge_policy::evaluation::with_cve;
 use kedge_policy::{Action, Evaluation};
 use kedge_sbom as documents;
 use std::str::FromStr;
 
-/// Problem codes that are not gaps but are still shown in the summary.
-const REMARKS: [&str; 8] = [
-    PATHS_EXCLUDED,
-    kedge_layers::test_data::DEVELOPMENT_DIRECTORIES,
-    kedge_catalogers::REQUIREMENTS_INCOMPLETE,
-    kedge_matcher::JAVA_NOT_IDENTIFIED,
-    documents::MODULE_NOT_STATED,
-    documents::OWNER_NOT_STATED,
-    GO_BY_VERSION,
-    OS_BY_NVD,
-];
+/// Longest line of the summary below a table, unless the terminal is narrower. Scripts search these
+/// lines, so few are wrapped.
+const SUMMARY_CHARS: usize = 160;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ScanFormat {
+    Grouped,
     Table,
     Wide,
     Json,
@@ -53,10 +45,21 @@ pub(crate) enum ScanFormat {
 }
 
 impl ScanFormat {
+    /// Returns true for the formats that people read in a terminal or a log.
+    pub(crate) const fn is_text(self) -> bool {
+        matches!(self, Self::Grouped | Self::Table | Self::Wide)
+    }
+
+    /// Returns true if the format's reader compares reports itself, and would take a finding that is
+    /// omitted because of a baseline for fixed.
+    pub(crate) const fn lists_unchanged(self) -> bool {
+        matches!(self, Self::Sarif | Self::Gitlab | Self::CycloneDx | Self::CycloneDxXml)
+    }
+
     /// Returns true if the format shows gaps to the user.
     pub(crate) const fn shows_gaps(self) -> bool {
         match self {
-            Self::Table | Self::Wide | Self::Json | Self::Markdown => true,
+            Self::Grouped | Self::Table | Self::Wide | Self::Json | Self::Markdown => true,
             // CI reports include gaps, but the job log does not show them.
             Self::Sarif | Self::Gitlab | Self::Junit => false,
             Self::JsonLines | Self::Csv | Self::Spdx | Self::NativeSbom => false,
@@ -67,7 +70,7 @@ impl ScanFormat {
     /// Returns true if the format shows any part of the fix plan.
     pub(crate) const fn shows_plan(self, is_requested: bool) -> bool {
         match self {
-            Self::Table | Self::Wide | Self::Sarif => true,
+            Self::Grouped | Self::Table | Self::Wide | Self::Sarif => true,
             Self::Json | Self::Markdown => is_requested,
             Self::JsonLines | Self::Csv | Self::Gitlab | Self::Junit => false,
             Self::CycloneDx | Self::CycloneDxXml | Self::Spdx | Self::NativeSbom => false,
@@ -82,6 +85,7 @@ impl FromStr for ScanFormat {
         named(
             text,
             &[
+                ("grouped", Self::Grouped),
                 ("table", Self::Table),
                 ("wide", Self::Wide),
                 ("json", Self::Json),
@@ -102,11 +106,13 @@ impl FromStr for ScanFormat {
 }
 
 /// The complete result of a scan.
+#[derive(Clone, Copy)]
 pub(crate) struct Outcome<'a> {
     pub(crate) content: &'a Content,
     pub(crate) matches: &'a Matches,
     pub(crate) policy: Option<&'a Evaluation>,
-    pub(crate) gaps: &'a [NotChecked],
+    pub(crate) gaps: &'a Gaps,
+    pub(crate) changes: Option<&'a Changes>,
     /// Number of development packages that were not checked, if any.
     pub(crate) development: Option<usize>,
     pub(crate) show_suppressed: bool,
@@ -120,7 +126,7 @@ impl Outcome<'_> {
     pub(crate) fn write(&self, out: Out, spec: &Spec<ScanFormat>) -> Result<(), Failure> {
         let sbom = |format| documents::write(&self.content.sbom, format, &self.content.info);
         let bytes = match spec.format {
-            ScanFormat::Table => self.text(out, spec, false).into_bytes(),
+            ScanFormat::Grouped | ScanFormat::Table => self.text(out, spec, false).into_bytes(),
             ScanFormat::Wide => self.text(out, spec, true).into_bytes(),
             ScanFormat::Json => pretty(&self.document())?,
             ScanFormat::JsonLines => self.lines()?,
@@ -154,7 +160,7 @@ impl Outcome<'_> {
                 .map(|it| reports::Entry::new(it, &advice))
                 .collect(),
             copies: copied.map(|finding| copies.others(finding)).collect(),
-            gaps: self.gaps,
+            gaps: &self.gaps.all,
             steps: self.plan.map_or(&[], |plan| &plan.steps),
         }
     }
@@ -164,10 +170,16 @@ impl Outcome<'_> {
     }
 
     fn document(&self) -> ScanDocument {
+        let mut document =
+            ScanDocument::new(self.content, self.matches, self.policy.cloned(), &self.gaps.all);
+        document.sbom.packages =
+            Some(changes::inventory(&self.content.sbom, self.development.is_none()));
+
         ScanDocument {
+            baseline: self.changes.cloned(),
             development_not_judged: self.development.unwrap_or(0),
             fix_plan: self.requested_plan().cloned(),
-            ..ScanDocument::new(self.content, self.matches, self.policy.cloned(), self.gaps)
+            ..document
         }
     }
 
@@ -215,6 +227,7 @@ impl Outcome<'_> {
         let mut table = Table::new(&titles);
         table.whole = vec!["VULNERABILITY", "SEVERITY", "RISK"];
         table.spare = vec!["EPSS", "TYPE"];
+        table.names = Some("NAME");
         for finding in findings {
             let mut cells = row(finding, wide, has_score);
             if self.show_suppressed {
@@ -231,13 +244,22 @@ impl Outcome<'_> {
     }
 
     fn text(&self, out: Out, spec: &Spec<ScanFormat>, wide: bool) -> String {
-        let table = self.table(spec.format);
         let style = out.style(wide, true, spec.file.is_some());
-        let mut text = String::new();
-        if !table.rows.is_empty() {
-            text.push_str(&table.text(style));
+        let is_grouped = spec.format == ScanFormat::Grouped;
+        let mut page = Page::new(style);
+
+        if is_grouped {
+            self.write_groups(&mut page);
+        } else {
+            let table = self.table(spec.format);
+            page.text.extend((!table.rows.is_empty()).then(|| table.text(style)));
+            page.width = style.width.map_or(SUMMARY_CHARS, usize::from).min(SUMMARY_CHARS);
         }
-        text.push_str(&self.summary());
+        for paragraph in self.summary(spec.format == ScanFormat::Table) {
+            page.hanging("", 2, &paragraph);
+        }
+
+        let mut text = page.text;
         text.push_str(&secrets_text(self.content, style));
         if let Some(policy) = self.policy {
             text.push_str(&policy_text(policy, style));
@@ -253,10 +275,19 @@ impl Outcome<'_> {
         text
     }
 
+    fn write_groups(&self, page: &mut Page) {
+        let open = self.matches.findings.iter().map(Row::open);
+        grouped::write(page, self.content, "TITLE", open.collect());
+
+        let suppressed = self.matches.suppressed.iter().filter(|_| self.show_suppressed);
+        grouped::write(page, self.content, "SUPPRESSED", suppressed.map(Row::suppressed).collect());
+    }
+
     /// Explains a plan that is incomplete although the scan is not, such as for a target version
     /// that cannot be checked.
     fn plan_gaps(&self, plan: &FixPlan) -> Vec<String> {
-        if !self.gaps.is_empty() || plan.after_required.verdict != Some(PlanVerdict::Incomplete) {
+        if !self.gaps.all.is_empty() || plan.after_required.verdict != Some(PlanVerdict::Incomplete)
+        {
             return Vec::new();
         }
         let messages = plan.not_checked.iter().map(|gap| plain(&gap.message));
@@ -264,56 +295,23 @@ impl Outcome<'_> {
     }
 
     fn markdown(&self) -> String {
-        if let Some(plan) = self.requested_plan() {
+        if let Some(plan) = self.requested_plan().filter(|_| self.changes.is_none()) {
             return plan.markdown();
         }
+
         let title = plain(&self.content.name).replace('`', "'");
         let mut text = format!("## Scan of `{title}`\n\n");
         if !self.matches.findings.is_empty() {
             text.push_str(&self.table(ScanFormat::Markdown).markdown());
             text.push('\n');
         }
-        for line in self.summary().lines() {
-            text.push_str(&format!("{}\n\n", escape_markdown(line)));
+        for line in self.summary(true) {
+            text.push_str(&format!("{}\n\n", escape_markdown(&plain(&line))));
         }
-        text
-    }
 
-    /// Returns the closing lines: counts by severity, and gaps. "No vulnerabilities found" is
-    /// qualified if there are gaps.
-    fn summary(&self) -> String {
-        let findings = &self.matches.findings;
-        let mut text = String::new();
-        if self.content.sbom.packages.is_empty() {
-            text.push_str("no packages were found, so there was nothing to check\n");
-        } else if findings.is_empty() {
-            let qualifier = if self.gaps.is_empty() { "" } else { " in what could be checked" };
-            text.push_str(&format!("no vulnerabilities found{qualifier}\n"));
-        } else {
-            let ranks: Vec<SeverityRank> = findings.iter().map(|it| it.severity).collect();
-            let fixable = findings.iter().filter(|f| !f.fix.versions.is_empty()).count();
-            let kev = findings.iter().filter(|finding| finding.kev.is_some()).count();
-            let exploited = (kev > 0 || self.matches.enrichment.kev).then_some(kev);
-            text.push_str(&totals(&ranks, fixable, exploited));
-            text.push('\n');
-        }
-        let suppressed = self.matches.suppressed.len();
-        if suppressed > 0 && !self.show_suppressed {
-            text.push_str(&format!("{suppressed} suppressed (--show-suppressed lists them)\n"));
-        }
-        let headers = self.matches.problems.iter().find(|it| it.code == KERNEL_HEADERS_SUPPRESSED);
-        if let Some(headers) = headers.filter(|_| !self.show_suppressed) {
-            text.push_str(&format!("{} (--show-suppressed lists the matches)\n", headers.message));
-        }
-        text.extend(self.development_line().map(|line| line + "\n"));
-        text.extend(self.content.attestations.as_ref().map(super::signatures::summary));
-        let remarks = problems(self.matches, self.content);
-        for remark in remarks.filter(|problem| REMARKS.contains(&&*problem.code)) {
-            text.push_str(&format!("{}\n", plain(&remark.message)));
-        }
-        for gap in self.gaps {
-            text.push_str(&format!("NOT CHECKED: {}\n", plain(&gap.to_string())));
-        }
+        text.extend(
+            self.requested_plan().filter(|plan| !plan.steps.is_empty()).map(FixPlan::markdown),
+        );
         text
     }
 }
@@ -337,34 +335,9 @@ fn secrets_text(content: &Content, style: crate::output::table::Style) -> String
     format!("\n{}{}\n", table.text(style), crate::text::count(found.len(), "secret"))
 }
 
-fn problems<'a>(matches: &'a Matches, content: &'a Content) -> impl Iterator<Item = &'a Problem> {
-    matches.problems.iter().chain(&content.sbom.problems).chain(&content.notes)
-}
-
-/// Returns the gaps of the scan and of the policy evaluation.
-pub(crate) fn gaps(
-    matches: &Matches,
-    content: &Content,
-    policy: Option<&Evaluation>,
-) -> Vec<NotChecked> {
-    let mut gaps = not_checked(problems(matches, content));
-    // The evaluation repeats the gaps of the vulnerability data.
-    for gap in policy.map(Evaluation::not_checked).unwrap_or_default() {
-        if gaps.iter().all(|known| known.code != gap.code) {
-            gaps.push(gap);
-        }
-    }
-    gaps
-}
-
-/// Returns the gaps from reading the target itself.
-pub(crate) fn gaps_of_content(content: &Content) -> Vec<NotChecked> {
-    not_checked(content.sbom.problems.iter().chain(&content.notes))
-}
-
 /// Returns one line per gap, without grouping, for `--verbose`.
 pub(crate) fn each_gap(matches: &Matches, content: &Content) -> Vec<String> {
-    problems(matches, content)
+    super::gaps::problems(matches, content)
         .filter(|problem| problem.is_gap())
         .map(|problem| {
             let weight = weight_word(problem.severity);

@@ -1,12 +1,14 @@
 //! Opens a scan target of any kind and produces its SBOM.
 
+use super::cache::CacheFlags;
+pub(crate) use super::progress::packages;
+use super::progress::{layers, sink};
 use super::registry::RegistryFlags;
 use crate::commands::classifiers::ClassifierFlags;
 use crate::environment;
 use crate::exit::Failure;
 use crate::input;
-use crate::text;
-use crate::ui::{Stage, Ui};
+use crate::ui::Ui;
 use clap::Args;
 use kedge_artifact::attestation::Attestations;
 use kedge_artifact::image::{Platform, PlatformError};
@@ -19,14 +21,12 @@ use kedge_layers::extras::{ExtrasOptions, ExtrasSpec};
 use kedge_layers::layer::Limits;
 use kedge_sbom::{Document, DocumentInfo, SbomError};
 use kedge_source::{
-    AnalyzeOptions, DirectorySource, DockerArchiveSource, Engine, ImageSource, NoCache, Progress,
-    ProgressSink, RegistrySource, TargetAnalysis, TargetSpec, open_local,
+    AnalyzeOptions, DirectorySource, DockerArchiveSource, Engine, ImageSource, RegistrySource,
+    TargetAnalysis, TargetSpec, open_local,
 };
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 
 /// The problem code for a single file that no cataloger reads.
 pub(crate) const NOT_RECOGNIZED: &str = "file_not_recognized";
@@ -62,6 +62,8 @@ pub(crate) struct TargetFlags {
     pub(crate) partial_pull: bool,
     #[command(flatten)]
     pub(crate) registry: RegistryFlags,
+    #[command(flatten)]
+    pub(crate) cache: CacheFlags,
 }
 
 /// The platforms to select from an image index.
@@ -403,7 +405,7 @@ async fn analyze(
         },
         ..AnalyzeOptions::default()
     };
-    let result = kedge_source::analyze(source, Arc::new(NoCache), options, sink(&stage)).await;
+    let result = kedge_source::analyze(source, flags.cache.open(), options, sink(&stage)).await;
     let analysis = result?;
     // The progress sink holds only weak references to the stage. If the sink is using the stage at
     // this moment, the bar is cleared when the sink drops its reference.
@@ -432,61 +434,6 @@ fn extras(flags: &TargetFlags) -> Result<ExtrasOptions, Failure> {
         ..ExtrasSpec::none()
     };
     spec.compile().map_err(|error| Failure::error(error.to_string()))
-}
-
-fn layers(analysis: &TargetAnalysis) -> String {
-    if analysis.analysis.sbom.target.layers.is_empty() {
-        return match analysis.analysis.files.len() {
-            1 => "1 file or directory".to_owned(),
-            count => format!("{count} files and directories"),
-        };
-    }
-    let layers = text::count(analysis.analysis.sbom.target.layers.len(), "layer");
-    let mut line = format!("{layers}, {}", text::bytes(analysis.compressed_bytes));
-    if let Some(manifest) = &analysis.manifest {
-        line.push_str(&format!(", {}", manifest.digest));
-    }
-    if let Some(platform) = &analysis.analysis.sbom.target.platform {
-        line.push_str(&format!(" ({platform})"));
-    }
-    line
-}
-
-/// `412 packages [deb 96, npm 301]`.
-pub(crate) fn packages(sbom: &Sbom) -> String {
-    let mut kinds: BTreeMap<&str, usize> = BTreeMap::new();
-    for package in &sbom.packages {
-        *kinds.entry(package.kind.as_str()).or_default() += 1;
-    }
-    let total = text::count(sbom.packages.len(), "package");
-    if kinds.is_empty() {
-        return total;
-    }
-    let kinds: Vec<String> = kinds.iter().map(|(kind, count)| format!("{kind} {count}")).collect();
-    format!("{total} [{}]", kinds.join(", "))
-}
-
-/// Returns a progress sink that sums the bytes read from all layers.
-fn sink(stage: &Arc<Stage>) -> ProgressSink {
-    let stage = Arc::downgrade(stage);
-    let total = AtomicU64::new(0);
-    let per_layer = std::sync::Mutex::new(BTreeMap::<usize, u64>::new());
-    Arc::new(move |progress| {
-        let Some(stage) = stage.upgrade() else { return };
-        match progress {
-            Progress::Resolved { bytes, .. } => stage.total(bytes),
-            Progress::LayerRead { index, bytes } => {
-                let Ok(mut layers) = per_layer.lock() else { return };
-                let before = layers.insert(index, bytes).unwrap_or(0);
-                let more = bytes.saturating_sub(before);
-                stage.position(total.fetch_add(more, Ordering::Relaxed) + more);
-            }
-            Progress::Squashing => stage.detail("merging layers"),
-            Progress::LayerCached { .. }
-            | Progress::LayerStarted { .. }
-            | Progress::LayerDone { .. } => {}
-        }
-    })
 }
 
 /// Returns true if only the target's registry may be contacted.

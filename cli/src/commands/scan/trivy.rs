@@ -18,7 +18,7 @@ const REPLACEMENTS: [(&[&str], &str); 11] = [
     (&["--skip-dirs", "--skip-files"], "use --exclude PATTERN"),
     (&["--ignore-status"], "use --ignore-states"),
     (&["--ignore-policy", "--pkg-types", "--vuln-type"], "use a policy: --policy FILE"),
-    (&["--cache-dir"], "use --db-dir"),
+    (&["--cache-dir"], "use --db-dir and --layer-cache"),
     (&["--db-repository"], "use --feeds-from"),
     (&["--download-db-only"], "run 'kedgectl db update'"),
     (&["--image-src"], "use --prefer-docker, or a target such as docker:NAME"),
@@ -147,7 +147,7 @@ impl TrivyFlags {
             }
         };
         match outputs {
-            [] => Ok(vec![Spec { format: self.format.unwrap_or(ScanFormat::Table), file: None }]),
+            [] => Ok(vec![Spec { format: self.format.unwrap_or(ScanFormat::Grouped), file: None }]),
             outputs => outputs.iter().map(spec).collect(),
         }
     }

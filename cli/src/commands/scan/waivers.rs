@@ -1,7 +1,9 @@
-//! The ignore files and flags that suppress the findings of a scan.
+//! The ignore files, flags and baseline that suppress the findings of a scan.
 
 use super::ScanArgs;
+use super::changes::Baseline;
 use super::ignore::IgnoreFile;
+use super::target::Content;
 use crate::Session;
 use kedge_api::kedge::findings::convert::fix_word;
 use kedge_artifact::advisory::FixState;
@@ -13,6 +15,7 @@ use kedge_assess::{PartlyClosed, Waivers};
 pub(super) struct ScanWaivers<'a> {
     pub(super) files: &'a [IgnoreFile],
     pub(super) args: &'a ScanArgs,
+    pub(super) baseline: Option<&'a Baseline>,
 }
 
 impl Waivers for ScanWaivers<'_> {
@@ -36,12 +39,19 @@ impl ScanWaivers<'_> {
                 }
             }
         }
+
+        if let Some(baseline) = self.baseline {
+            baseline.suppress(sbom, matches);
+        }
     }
 
-    /// Warns about the entries of ignore files that match no finding.
-    pub(super) fn check_use(&self, session: &Session, sbom: &Sbom, matches: &Matches) {
+    /// Warns about the entries of ignore files that match no finding or gap.
+    pub(super) fn check_use(&self, session: &Session, content: &Content, matches: &Matches) {
+        let gaps: Vec<_> =
+            super::gaps::problems(matches, content).filter(|it| it.is_gap()).collect();
         for file in self.files {
-            file.check_use(session, sbom, matches);
+            file.check_use(session, &content.sbom, matches);
+            file.check_gap_use(session, &gaps);
         }
     }
 

@@ -212,8 +212,12 @@ fn compute(name: &str, noun: &str, predictor: &Predictor, bases: &Bases) -> FixP
         evaluate: &evaluate,
     });
     let asset = Asset { name, noun, sbom, matches, problems: &[], base, candidates: &candidates };
-    let checks =
-        Checks { find: &|sbom| predictor.find(sbom), policy, threshold: Threshold::default() };
+    let checks = Checks {
+        find: &|sbom| predictor.find(sbom),
+        policy,
+        threshold: Threshold::default(),
+        accepts_gap: &|_| false,
+    };
     let mut plan = kedge_plan::plan(&asset, &checks);
     let has = |kind| plan.steps.iter().any(|step| step.kind == kind);
     if has(FixStepKind::OsPackages) && !has(FixStepKind::BaseImage) {

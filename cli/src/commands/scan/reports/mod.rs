@@ -106,10 +106,15 @@ fn package(finding: &Entry) -> String {
 fn advice(finding: &Entry) -> Option<String> {
     let versions = &finding.fixed_in;
     let first = versions.first()?;
+    let target = finding.upgrade_to.as_ref().unwrap_or(first);
+    let is_major =
+        kedge_plan::is_major_upgrade(&finding.package_kind, &finding.package_version, target);
+    let major = if is_major { ". This is a major upgrade" } else { "" };
+
     if let Some(later) = &finding.upgrade_to {
         let name = &finding.package_name;
         return Some(format!(
-            "Update {name} to {later}; {first} fixes this finding, but not others"
+            "Update {name} to {later}; {first} fixes this finding, but not others{major}"
         ));
     }
 
@@ -117,7 +122,7 @@ fn advice(finding: &Entry) -> Option<String> {
         1 => String::new(),
         _ => format!(" (or {})", versions[1..].join(", ")),
     };
-    Some(format!("Update {} to {first}{others}", finding.package_name))
+    Some(format!("Update {} to {first}{others}{major}", finding.package_name))
 }
 
 /// Returns an identifier that is stable across scans, so that other tools can track a finding.

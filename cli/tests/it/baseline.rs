@@ -1,0 +1,199 @@
+//! Gates on changes: baselines, accepted gaps and the default output.
+
+use crate::fixtures::{self, put};
+use crate::matching::home;
+use crate::run::{Home, Run};
+use serde_json::{Map, json};
+use std::fs;
+use std::process::Command;
+
+const RECORDS: [(&str, &str, &str); 3] =
+    [("npm", "parse", "CVE-2030-1"), ("npm", "zip", "CVE-2030-2"), ("npm", "tint", "MAL-2030-1")];
+
+const UNLOCKED: &str = r#"{"name": "tool", "dependencies": {"left": "^2"}}"#;
+
+/// Writes an npm project with these packages, each as `name@version`.
+fn project(home: &Home, directory: &str, packages: &[&str]) {
+    let entry = |text: &&str| {
+        let (name, version) = text.split_once('@').unwrap();
+        (format!("node_modules/{name}"), json!({"version": version}))
+    };
+    let packages: Map<_, _> = packages.iter().map(entry).collect();
+
+    let lock = json!({"lockfileVersion": 3, "packages": packages});
+    put(&home.path(directory), "package-lock.json", lock.to_string());
+}
+
+fn gate(home: &Home, target: &str, flags: &[&str]) -> Run {
+    home.run(&[&["scan", target, "--fail-on", "unknown"], flags].concat())
+}
+
+fn commit(home: &Home) {
+    for arguments in [&["init", "-q"][..], &["add", "-A"], &["commit", "-qm", "change"]] {
+        let mut git = Command::new("git");
+        git.args(["-c", "user.name=test", "-c", "user.email=test@example.com"]).args(arguments);
+        assert!(git.current_dir(home.path("repo")).status().unwrap().success());
+    }
+}
+
+#[test]
+fn only_an_added_finding_fails_with_every_kind_of_baseline() {
+    let home = home(&RECORDS);
+    project(&home, "repo/web", &["parse@1.0.0"]);
+    project(&home, "old/web", &["parse@1.0.0"]);
+    commit(&home);
+    home.ok(&["scan", "dir:repo", "-o", "json=report.json", "-o", "spdx-json=old.spdx.json"]);
+
+    for (directory, packages, code, counts) in [
+        ("web", &["parse@1.1.0"][..], 0, "0 new, 0 fixed, 1 unchanged"),
+        ("moved", &["parse@1.0.0"], 0, "0 new, 0 fixed, 1 unchanged"),
+        ("web", &["left@1.0.0"], 0, "0 new, 1 fixed, 0 unchanged"),
+        ("web", &["parse@1.0.0", "zip@1.0.0"], 2, "1 new, 0 fixed, 1 unchanged"),
+    ] {
+        let _ = fs::remove_dir_all(home.path("repo/web"));
+        let _ = fs::remove_dir_all(home.path("repo/moved"));
+        project(&home, &format!("repo/{directory}"), packages);
+
+        for baseline in ["HEAD", "old", "old.spdx.json", "report.json"] {
+            let run = gate(&home, "dir:repo", &["--baseline", baseline]);
+            assert!(run.code == code && run.stdout.contains(counts), "{baseline}: {run:?}");
+        }
+    }
+}
+
+#[test]
+fn a_second_project_with_the_same_package_adds_a_finding() {
+    let home = home(&RECORDS);
+    project(&home, "repo/web", &["parse@1.0.0"]);
+    commit(&home);
+    home.ok(&["scan", "dir:repo", "-o", "json=report.json"]);
+    project(&home, "repo/api", &["parse@1.0.0"]);
+
+    for (target, baseline, code) in [
+        ("dir:repo", "HEAD", 2),
+        ("dir:repo", "report.json", 2),
+        ("dir:repo/api", "HEAD", 2),
+        ("dir:repo/web", "HEAD", 0),
+        ("repo/web/package-lock.json", "HEAD", 0),
+    ] {
+        assert_eq!(
+            gate(&home, target, &["--baseline", baseline]).code,
+            code,
+            "{target} {baseline}"
+        );
+    }
+}
+
+#[test]
+fn an_advisory_that_is_newer_than_the_report_fails_only_an_added_package() {
+    let before = home(&[("npm", "other", "CVE-2030-9")]);
+    project(&before, "app", &["parse@1.0.0"]);
+    let report = before.ok(&["scan", "dir:app", "-o", "json"]).stdout;
+
+    let home = home(&RECORDS);
+    fs::write(home.path("report.json"), report).unwrap();
+    for (packages, code) in [(&["parse@1.0.0"][..], 0), (&["parse@1.0.0", "zip@1.0.0"], 2)] {
+        project(&home, "app", packages);
+        assert_eq!(gate(&home, "dir:app", &["--baseline", "report.json"]).code, code);
+    }
+}
+
+#[test]
+fn a_baseline_excuses_neither_malware_nor_missing_data() {
+    let home = home(&RECORDS);
+    project(&home, "bad", &["tint@1.0.0"]);
+    assert_eq!(gate(&home, "dir:bad", &["--baseline", "bad"]).code, 2);
+
+    let without_npm = Home::with_database();
+    project(&without_npm, "app", &["parse@1.0.0"]);
+    let run = gate(&without_npm, "dir:app", &["--baseline", "app"]);
+    assert!(run.code == 1 && run.stderr.contains("advisory_data_missing"), "{run:?}");
+}
+
+#[test]
+fn an_unreadable_baseline_is_an_error() {
+    let home = home(&RECORDS);
+    project(&home, "repo", &["left@1.0.0"]);
+    commit(&home);
+    fs::write(home.path("empty.log"), "").unwrap();
+    fs::write(home.path("cut.json"), r#"{"kind": "ScanResult", "#).unwrap();
+
+    for baseline in ["origin/main", "missing.json", "empty.log", "cut.json", ""] {
+        let run = gate(&home, "dir:repo", &["--baseline", baseline]);
+        assert!(run.code == 1 && run.stderr.contains("baseline_unreadable"), "{baseline}: {run:?}");
+    }
+}
+
+#[test]
+fn a_gap_of_the_baseline_may_move_but_not_multiply() {
+    let home = home(&RECORDS);
+    put(&home.path("old"), "a/package.json", UNLOCKED);
+    put(&home.path("new"), "b/package.json", UNLOCKED);
+
+    let run = gate(&home, "dir:new", &["--baseline", "old"]);
+    assert!(run.code == 0 && run.stdout.contains("NOT CHECKED: /b/package.json"), "{run:?}");
+
+    put(&home.path("new"), "c/package.json", UNLOCKED);
+    assert_eq!(gate(&home, "dir:new", &["--baseline", "old"]).code, 1);
+}
+
+#[test]
+fn an_image_is_compared_with_an_image_and_sarif_keeps_every_finding() {
+    let home = home(&[]);
+    fixtures::layered_archive(&home.path("old.tar"), "app:1", "3.0.9-1", false);
+    fixtures::layered_archive(&home.path("new.tar"), "app:2", "3.0.9-1", true);
+
+    let run =
+        gate(&home, "new.tar", &["--baseline", "old.tar", "-o", "json", "-o", "sarif=s.json"]);
+    let report = run.json();
+    assert_eq!((run.code, &report["baseline"]["unchangedCount"]), (2, &json!(2)));
+    assert_eq!(report["findings"].as_array().unwrap().len(), 1);
+
+    let sarif: serde_json::Value =
+        serde_json::from_slice(&fs::read(home.path("s.json")).unwrap()).unwrap();
+    assert_eq!(sarif["runs"][0]["results"].as_array().unwrap().len(), 3);
+}
+
+#[test]
+fn the_proposed_line_accepts_one_gap_until_it_expires() {
+    let home = home(&RECORDS);
+    put(&home.path("app"), "my tool/package.json", UNLOCKED);
+
+    let refused = gate(&home, "dir:app", &[]);
+    let line = refused.stderr.lines().find(|line| line.ends_with("# REASON")).unwrap();
+    fs::write(home.path(".kedgeignore"), line).unwrap();
+
+    let run = gate(&home, "dir:app", &[]);
+    assert!(run.code == 0 && run.stdout.contains("accepted in .kedgeignore:1"), "{run:?}");
+    assert!(run.stderr.ends_with("gate passed with 0 unrated findings and 1 accepted gap\n"));
+
+    put(&home.path("app"), "other/package.json", UNLOCKED);
+    assert_eq!(gate(&home, "dir:app", &[]).code, 1);
+
+    fs::write(home.path(".kedgeignore"), "lock_file_missing path=** until=2020-01-01 # old")
+        .unwrap();
+    let run = gate(&home, "dir:app", &[]);
+    assert!(run.code == 1 && run.stderr.contains("has expired"), "{run:?}");
+}
+
+#[test]
+fn the_default_output_groups_by_file_or_layer_within_100_columns() {
+    let long = format!("@{}/parse", "scope".repeat(30));
+    let home = home(&[("npm", "parse", "CVE-2030-1"), ("npm", &long, "CVE-2030-2")]);
+    project(&home, "app/web", &["parse@1.0.0"]);
+    let lock = json!({"lockfileVersion": 3, "packages": {format!("node_modules/{long}"): {"version": "1.0.0"}}});
+    put(&home.path("app"), "api/package-lock.json", lock.to_string());
+
+    let text = home.ok(&["scan", "dir:app"]).stdout;
+    assert!(
+        text.contains("\nweb/package-lock.json\n  parse 1.0.0 (npm)\n    Unknown     CVE-2030-1"),
+        "{text}"
+    );
+    assert!(text.contains("scope/parse 1.0.0 (npm)"), "{text}");
+    assert!(text.lines().all(|line| line.chars().count() <= 100), "{text}");
+
+    fixtures::layered_archive(&home.path("app.tar"), "app:1", "3.0.9-1", true);
+    let text = home.ok(&["scan", "app.tar"]).stdout;
+    assert!(text.contains("\nLayer 1 of 2\n  libssl3 3.0.9-1 (deb)\n"), "{text}");
+    assert!(text.contains("CVE-2030-0100  3.2.5      a django issue"), "{text}");
+}
