@@ -9,6 +9,7 @@ use crate::text::{agree, list, list_up_to};
 use crate::units::family;
 use crate::versions::{compatibility, inexactness, is_go_toolchain, is_pre_release};
 use kedge_api::kedge::fix_plan::{FixStep, StepInstruction};
+use kedge_artifact::java::manager_of;
 use kedge_artifact::package::{Package, PackageKind};
 use kedge_artifact::sbom::Sbom;
 use std::collections::BTreeSet;
@@ -54,6 +55,7 @@ pub(crate) fn describe(
     if step.compatibility == "major" {
         step.description += " This is a major upgrade, which can break the code that uses it.";
     }
+    step.description.extend(management_advice(old, sbom, step.compatibility == "major"));
     step.instructions = merged_instructions(&parts);
     let bundles: BTreeSet<&String> = parts.iter().flat_map(|it| &it.origin.bundled_in).collect();
     let is_only_bundled = parts.iter().all(|part| part.origin.is_only_bundled);
@@ -77,6 +79,40 @@ pub(crate) fn describe(
     step.notes.extend(inexactness(new));
     let built_into = parts.iter().find_map(|part| part.origin.built_into.as_ref());
     step.bundled_in = bundles.first().copied().or(built_into).cloned().unwrap_or_default();
+}
+
+/// Names the parent, BOM or framework that has selected a Java library's version.
+fn management_advice(package: &Package, sbom: &Sbom, is_major: bool) -> Option<String> {
+    const BOOT: &str = "org.springframework.boot:spring-boot";
+    if package.kind != PackageKind::Java {
+        return None;
+    }
+
+    if let Some(manager) =
+        manager_of(&sbom.problems, &format!("{}:{}", package.name, package.version))
+    {
+        let risk = if is_major {
+            ", because its other libraries may not work with the new version"
+        } else {
+            ""
+        };
+        return Some(format!(
+            " {manager} manages this version. Prefer a newer release of that{risk}."
+        ));
+    }
+
+    // An archive or a Gradle lock file does not record who selected a version.
+    let files = |it: &Package| -> BTreeSet<String> {
+        it.locations.iter().map(|at| places::containing(it, &at.path).to_owned()).collect()
+    };
+    let mut frameworks =
+        sbom.packages.iter().filter(|it| is_major && it.name == BOOT && it.id != package.id);
+    let boot = frameworks.find(|it| !files(it).is_disjoint(&files(package)))?;
+    Some(format!(
+        " If Spring Boot {} uses this library, upgrade Spring Boot instead: it may not work with the \
+         new version.",
+        boot.version
+    ))
 }
 
 /// Returns each instruction once. If the places need different ones, the labels name the places.

@@ -3,6 +3,7 @@
 use crate::fixtures::{self, put};
 use crate::matching::home;
 use crate::run::{Home, Run};
+use crate::stub::Stub;
 use serde_json::{Map, json};
 use std::fs;
 use std::process::Command;
@@ -196,4 +197,25 @@ fn the_default_output_groups_by_file_or_layer_within_100_columns() {
     let text = home.ok(&["scan", "app.tar"]).stdout;
     assert!(text.contains("\nLayer 1 of 2\n  libssl3 3.0.9-1 (deb)\n"), "{text}");
     assert!(text.contains("CVE-2030-0100  3.2.5      a django issue"), "{text}");
+}
+
+#[test]
+fn a_finding_that_the_node_waives_passes_only_in_that_version() {
+    let mut home = home(&RECORDS);
+    project(&home, "app", &["parse@1.0.0"]);
+    let finding = home.ok(&["scan", "dir:app", "-o", "json"]).json()["findings"][0].take();
+    let waived = json!({"finding": finding, "rule": "accepted_risk", "reason": "ticket 7"});
+    let response = json!({"sbom_id": "", "vulnerabilities": [], "kedge_waived": [waived]});
+
+    let stub = Stub::new(vec![("POST /v2/vulnerability-scan", 200, response.to_string())]);
+    home.set("KEDGE_URL", &stub.url);
+    home.set("KEDGE_API_KEY", "key");
+    let flags = ["--use-node", "--source-name", "example.com/acme/shop@feature/x"];
+
+    let run = gate(&home, "dir:app", &flags);
+    assert!(run.code == 0 && run.stdout.contains("1 accepted on the node"), "{run:?}");
+    assert!(stub.requests()[0].line.ends_with("kedge_name=example.com%2Facme%2Fshop"));
+
+    project(&home, "app", &["parse@1.1.0"]);
+    assert_eq!(gate(&home, "dir:app", &flags).code, 2);
 }

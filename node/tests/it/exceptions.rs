@@ -180,3 +180,28 @@ async fn images_are_compared() {
     let older = world.node.admin.get(&format!("/console/images/{}/changes", world.digest)).await;
     assert!(older.text.contains("There is no earlier build"), "{}", older.text);
 }
+
+#[tokio::test]
+async fn a_scan_of_an_sbom_lists_the_findings_that_waivers_close_under_a_name() {
+    let world = World::new().await;
+    let admin = &world.node.admin;
+    let repository = format!("{}/team/app", world.registry.host());
+    let subject =
+        json!({"vulnerability": "CVE-2030-0001", "package": PACKAGE, "repository": repository});
+    let exception = json!({
+        "subject": subject, "reason": "not reachable", "owner": "platform",
+        "expires_at": "2999-01-31T00:00:00Z"
+    });
+    admin.post("/kedge/v1/exceptions", &exception).await.ok();
+    let sbom = admin.get(&format!("/v2/images/{}/sboms/native-json", world.digest)).await.ok();
+
+    for (query, count) in [
+        (format!("?kedge_name={repository}:2"), Some(1)),
+        ("?kedge_name=example.com/other".to_owned(), Some(0)),
+        ("?kedge_name=*".to_owned(), Some(0)),
+        (String::new(), None),
+    ] {
+        let scan = admin.post(&format!("/v2/vulnerability-scan{query}"), &sbom).await.ok();
+        assert_eq!(scan["kedge_waived"].as_array().map(Vec::len), count, "{query}");
+    }
+}

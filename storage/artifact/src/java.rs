@@ -1,4 +1,25 @@
-//! Compares the words in Maven coordinates, Java packages and the names of archives.
+//! Compares the words in Maven coordinates, Java packages and the names of archives, and defines the
+//! remarks about Java that several crates read.
+
+use crate::problem::Problem;
+
+const VERSIONS_MANAGED: &str = "maven_versions_managed";
+const MANAGES: &str = " manages the versions of ";
+
+/// Returns the remark that a parent or BOM outside the project selects the versions of `packages`.
+#[must_use]
+pub fn managed_versions(place: &str, manager: &str, packages: &[String]) -> Problem {
+    Problem::info(VERSIONS_MANAGED, place, format!("{manager}{MANAGES}{}", packages.join(", ")))
+}
+
+/// Returns the parent or BOM that a remark from [`managed_versions`] names for a package, which is
+/// written as `GROUP:ARTIFACT:VERSION`.
+#[must_use]
+pub fn manager_of<'p>(problems: &'p [Problem], package: &str) -> Option<&'p str> {
+    let remarks = problems.iter().filter(|problem| problem.code == VERSIONS_MANAGED);
+    let mut lists = remarks.filter_map(|remark| remark.message.split_once(MANAGES));
+    lists.find(|(_, all)| all.split(", ").any(|it| it == package)).map(|(manager, _)| manager)
+}
 
 /// Code of the remark that an archive has classes of which the library is not certain.
 pub const CLASSES_NOT_IDENTIFIED: &str = "java_classes_not_identified";

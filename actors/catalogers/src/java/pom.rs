@@ -27,15 +27,17 @@ use crate::listing::{self, Listing, limits::TEXT_BYTES_MAX, xml};
 use crate::places::file_name;
 use crate::text;
 use crate::{CatalogResult, Cataloger, CatalogerInput, Reads, Want};
+use kedge_artifact::java::managed_versions;
 use kedge_artifact::package::{Package, PackageKind};
 use kedge_artifact::problem::Problem;
+use std::collections::{BTreeMap, HashSet};
 use std::rc::Rc;
 
 pub const CATALOGER: Cataloger = Cataloger {
     name: "maven-pom",
     about: "Java libraries that a Maven project depends on: pom.xml",
     reads: Reads::Declared,
-    version: 4,
+    version: 5,
     endings: &["pom.xml"],
     wants,
     catalog,
@@ -100,8 +102,9 @@ pub fn catalog_all(
     let readable: Vec<_> =
         poms.iter().filter_map(|(path, pom)| Some((*path, pom.clone().ok()?))).collect();
     let mut resolver = Resolver::new(&readable, repository);
+    let mut managed = HashSet::new();
     let found = poms.into_iter().map(|(path, pom)| match pom {
-        Ok(pom) => project(path, pom, &mut resolver),
+        Ok(pom) => project(path, pom, &mut resolver, &mut managed),
         Err(what) => listing::malformed(path, "maven_pom_malformed", what),
     });
     found.collect()
@@ -114,7 +117,29 @@ fn is_test_project(path: &str) -> bool {
     })
 }
 
-fn project(path: &str, pom: Rc<Pom>, resolver: &mut Resolver<'_>) -> CatalogResult {
+/// Returns the remarks about managed versions. `reported` keeps the modules of a tree from repeating
+/// them.
+fn managed_remarks(path: &str, graph: &Graph, reported: &mut HashSet<String>) -> Vec<Problem> {
+    let mut by_manager: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    for (manager, package) in graph.externally_managed() {
+        if reported.insert(package.clone()) {
+            by_manager.entry(manager).or_default().push(package);
+        }
+    }
+
+    let place = format!("/{path}");
+    by_manager
+        .iter()
+        .map(|(manager, packages)| managed_versions(&place, manager, packages))
+        .collect()
+}
+
+fn project(
+    path: &str,
+    pom: Rc<Pom>,
+    resolver: &mut Resolver<'_>,
+    managed: &mut HashSet<String>,
+) -> CatalogResult {
     let lineage = resolver.lineage(Some(path), pom);
     let graph = Graph::of(&lineage, resolver);
     let mut lock = Listing::of(path);
@@ -173,6 +198,7 @@ fn project(path: &str, pom: Rc<Pom>, resolver: &mut Resolver<'_>) -> CatalogResu
         );
         found.problems.push(Problem::info("maven_pom_not_found", format!("/{path}"), what));
     }
+    found.problems.extend(managed_remarks(path, &graph, managed));
     found.declaration = declaration.into_field();
     found
 }

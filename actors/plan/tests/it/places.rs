@@ -112,8 +112,7 @@ fn yarn_pnpm_and_poetry_get_their_own_commands() {
     assert_eq!(command("/pnpm-lock.yaml", direct), "pnpm update --recursive x@1.0.1");
     assert!(command("/pnpm-lock.yaml", indirect).contains("'pnpm.overrides[x@1.0.0]=1.0.1'"));
 
-    let locked =
-        step("pypi", vec![at(PackageKind::Python, "x", "1.0.0", &["/poetry.lock"])], &[]);
+    let locked = step("pypi", vec![at(PackageKind::Python, "x", "1.0.0", &["/poetry.lock"])], &[]);
     assert_eq!(locked.instructions[0].text, "poetry add --lock 'x==1.0.1'");
 }
 
@@ -131,4 +130,16 @@ fn a_command_enters_the_directory_of_its_project_or_is_omitted() {
         ["uv: (cd 'my api' && uv lock --upgrade-package 'x==1.0.1')"]
     );
     assert_eq!(commands("/$(id)/uv.lock"), [""; 0]);
+}
+
+#[test]
+fn a_step_names_the_parent_that_manages_its_version() {
+    let mut sbom = sbom(vec![at(PackageKind::Java, "a:x", "1.0.0", &["/pom.xml"])]);
+    let managed = ["a:w:1.0.0".to_owned(), "a:x:1.0.0".to_owned()];
+    sbom.problems.push(kedge_artifact::java::managed_versions("/pom.xml", "a:parent:7", &managed));
+    let feed = Feed::default().high("maven a:x", "CVE-2030-1", &["..2.0.0"]);
+
+    let description = Setup::default().plan(&sbom, &feed).steps.remove(0).description;
+
+    assert!(description.contains("a:parent:7 manages this version"), "{description}");
 }

@@ -40,14 +40,22 @@ fn a_blocker_without_a_fix_remains() {
 }
 
 #[test]
-fn a_step_says_if_the_current_series_fixes_what_blocks() {
-    for (later, is_enough) in [(SeverityRank::Low, true), (SeverityRank::High, false)] {
+fn a_required_step_stays_in_its_series_if_that_passes() {
+    let plan = |later| {
         let feed = feed().with("npm a", "CVE-2030-4", later, &["..2.0.0"]);
         let setup = Setup { policy: Some(&policy(Vec::new())), ..Setup::default() };
-        let plan = setup.plan(&sbom(vec![npm("a", "1.0.0")]), &feed);
-        let note = &plan.steps[0].notes[0];
-        assert_eq!(note.ends_with("It is enough to fix the blocking findings."), is_enough);
-    }
+        setup.plan(&sbom(vec![npm("a", "1.0.0")]), &feed)
+    };
+
+    let small = plan(SeverityRank::Low);
+    assert!(small.steps[0].to.starts_with("1."), "{}", small.steps[0].to);
+    assert!(small.steps[0].notes[0].starts_with("2.0.0 also fixes CVE-2030-4"));
+    assert_eq!(small.after_required.findings.low, 1);
+    assert!(small.unfixed.is_empty());
+
+    let major = plan(SeverityRank::High);
+    assert_eq!(major.steps[0].to, "2.0.0");
+    assert!(major.steps[0].description.contains("This is a major upgrade"));
 }
 
 #[test]

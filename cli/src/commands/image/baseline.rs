@@ -64,3 +64,44 @@ impl<'a> Comparison<'a> {
         Self { new, unchanged_count, fixed_count: before.values().sum(), status }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    /// Each result is a gate, a trigger and a trigger ID.
+    fn failed(results: &[[&str; 3]]) -> PolicyEvaluationResult {
+        let finding = |[gate, trigger, id]: &[&str; 3]| {
+            json!({"gate": gate, "trigger": trigger, "trigger_id": id, "message": "", "action": "stop",
+                "policy_id": "p", "rule_id": "r", "recommendation": "", "allowlisted": false,
+                "inherited_from_base": false})
+        };
+        let findings: Vec<_> = results.iter().map(finding).collect();
+
+        let result = json!({"evaluation_time": "2026-01-01T00:00:00Z", "evaluation_problems": [],
+            "status": "fail", "final_action": "stop", "final_action_reason": "policy_evaluation",
+            "image_allowlisted": false, "image_denylisted": false, "image_mapped_to_rule": true,
+            "number_of_findings": findings.len(),
+            "details": {"policy": {"id": "p", "name": "p", "version": "2", "rule_sets": [], "mappings": []}, "policy_action": "stop",
+                "findings": findings, "remediations": []}});
+        serde_json::from_value(result).unwrap()
+    }
+
+    #[test]
+    fn only_vulnerabilities_that_the_baseline_has_as_often_pass() {
+        let old = ["vulnerabilities", "package", "CVE-2030-1+zlib"];
+        let malware = ["vulnerabilities", "package", "MAL-2030-1+tint"];
+        let root = ["dockerfile", "effective_user", "1a2b"];
+        let baseline = failed(&[old, malware, root]);
+        let status = |result| Comparison::of(&result, &baseline).status;
+
+        assert_eq!(status(failed(&[old])), PolicyStatus::Pass);
+        for other in [old, malware, root, ["vulnerabilities", "package", "CVE-2030-2+zlib"]] {
+            assert_eq!(status(failed(&[old, other])), PolicyStatus::Fail, "{other:?}");
+        }
+
+        let cut = PolicyEvaluationResult { number_of_findings: 2, ..failed(&[old]) };
+        assert_eq!(status(cut), PolicyStatus::Fail);
+    }
+}

@@ -83,7 +83,11 @@ pub(crate) struct ScanArgs {
     /// Evaluate the target against this policy file
     #[arg(long, value_name = "FILE")]
     pub(super) policy: Option<PathBuf>,
-    /// Name of a directory or SBOM for the policy's source mappings (default: its Git remote)
+    /// Send the SBOM to the node, and apply its decisions, exceptions and VEX documents. With
+    /// --fail-on-policy and without --policy, use its active policy
+    #[arg(long, conflicts_with = "offline")]
+    pub(super) use_node: bool,
+    /// Name of a directory or SBOM for source mappings and a node's decisions (default: its Git remote)
     #[arg(long, value_name = "HOST/REPOSITORY[@REVISION]", value_parser = source_name::parse)]
     pub(super) source_name: Option<Name>,
     /// Exit with code 2 if the verdict is stop (or warn); uses the default policy without --policy

@@ -17,7 +17,8 @@ use std::collections::{HashMap, HashSet};
 pub(super) const RULE: &str = "baseline";
 
 /// Rules that suppress a finding by the user's choice. The package is still affected.
-const WAIVER_RULES: [&str; 5] = [RULE, "ignore_file", "ignored_state", "severity", "not_fixed"];
+const WAIVER_RULES: [&str; 6] =
+    [RULE, "accepted_risk", "ignore_file", "ignored_state", "severity", "not_fixed"];
 
 /// A package without its version, and one ID of a vulnerability.
 type Key = (String, String);

@@ -2,7 +2,7 @@
 //!
 //! `target` turns the argument into an SBOM and `data` provides the vulnerability database, which
 //! `on_demand` fills. After
-//! matching, VEX documents (`vex`), ignore files (`ignore`, `grype`) and flags (`waivers`) move
+//! matching, VEX documents (`vex`), ignore files (`ignore`, `grype`) and flags (`waivers`) and a `node` move
 //! findings to the suppressed list. So does `changes`, for the findings that the `baseline` has
 //! too. `policy` evaluates the verdict, and `plan` computes the fix plan, with the base
 //! images from `bases`. `render`, `grouped`, `summary`, `document` and `reports` write the result.
@@ -25,6 +25,7 @@ mod gate;
 mod grouped;
 mod grype;
 pub(crate) mod ignore;
+mod node;
 mod on_demand;
 mod plan;
 mod policy;
@@ -58,6 +59,7 @@ use kedge_artifact::finding::Matches;
 use kedge_feeds::dataset::Dataset;
 use kedge_matcher::MatchOptions;
 use kedge_policy::{Evaluation, Policy, PolicyDocument};
+use node::NodeWaivers;
 use policy::Subject;
 use render::{Outcome, ScanFormat};
 use signatures::Signers;
@@ -75,7 +77,7 @@ pub(crate) async fn run(session: &Session, mut args: ScanArgs) -> Result<Exit, F
     trivy::translate(&mut args)?;
     args.target_flags.secrets |= args.fail_on_secrets;
     // Validate all arguments before pulling anything.
-    let policy = policy_document(session, &args)?.map(Policy::new);
+    let policy = policy_document(session, &args).await?.map(Policy::new);
     args.target_flags.package_files |=
         policy.as_ref().is_some_and(|policy| policy.document().needs_checksums());
     args.target_flags.secrets |= policy.as_ref().is_some_and(|it| it.document().needs_secrets());
@@ -149,15 +151,27 @@ async fn conclude(
         None => None,
     };
 
-    let waivers = ScanWaivers { files: ignored, args, baseline: baseline.as_ref() };
+    let published = policy::published(policy, &advisories.dataset, content)?;
+    let subject = Subject::new(content, args.source_name.as_ref(), published.as_ref());
+    let subject = subject.after(query.baseline);
+
+    let of_node = match args.use_node.then(|| subject.name_on_node()) {
+        Some(name) => {
+            Some(NodeWaivers::fetch(session, &content.sbom, name, args.extended_support).await?)
+        }
+        None => None,
+    };
+    let waivers = ScanWaivers {
+        files: ignored,
+        args,
+        of_node: of_node.as_ref(),
+        baseline: baseline.as_ref(),
+    };
     waivers.check_use(session, content, &matches);
     waivers.suppress(&content.sbom, &mut matches);
     session.ui.finished("Findings", &counts(&matches));
     let stale = check_age(session, &matches, args.max_db_age);
 
-    let published = policy::published(policy, &advisories.dataset, content)?;
-    let subject = Subject::new(content, args.source_name.as_ref(), published.as_ref());
-    let subject = subject.after(query.baseline);
     let evaluation = policy.map(|policy| subject.verdict(policy, &matches));
 
     let unchanged = baseline.as_ref().map(|it| it.unchanged_gaps(&content.sbom, &matches));
@@ -247,26 +261,34 @@ pub(crate) fn print_secrets(session: &Session, content: &Content) {
     }
 }
 
-fn policy_document(session: &Session, args: &ScanArgs) -> Result<Option<PolicyDocument>, Failure> {
+async fn policy_document(
+    session: &Session,
+    args: &ScanArgs,
+) -> Result<Option<PolicyDocument>, Failure> {
     match &args.policy {
         Some(path) => read_policy(session, path).map(Some),
-        None if args.fail_on_policy.is_some() => Ok(Some(kedge_policy::default::default_policy())),
-        None => Ok(None),
+        None if args.fail_on_policy.is_none() => Ok(None),
+        None if args.use_node => node::active_policy(session).await.map(Some),
+        None => Ok(Some(kedge_policy::default::default_policy())),
     }
 }
 
 /// Reads and validates a policy document, reporting every error.
 pub(crate) fn read_policy(session: &Session, path: &Path) -> Result<PolicyDocument, Failure> {
-    match kedge_policy::parse(&input::text(path)?) {
+    parse_policy(session, &path.display().to_string(), &input::text(path)?)
+}
+
+fn parse_policy(session: &Session, name: &str, bytes: &[u8]) -> Result<PolicyDocument, Failure> {
+    match kedge_policy::parse(bytes) {
         Ok((document, warnings)) => {
             for warning in warnings {
-                session.ui.warn(&format!("{}: {warning}", path.display()));
+                session.ui.warn(&format!("{name}: {warning}"));
             }
             Ok(document)
         }
         Err(problems) => {
             let lines: Vec<String> = problems.iter().map(|p| format!("\n  {p}")).collect();
-            let what = format!("{} is not a valid policy:{}", path.display(), lines.concat());
+            let what = format!("{name} is not a valid policy:{}", lines.concat());
             Err(Failure::error(what).code("policy_invalid"))
         }
     }

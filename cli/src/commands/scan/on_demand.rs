@@ -143,13 +143,14 @@ fn needs_more_ratings(query: &Query<'_>, matches: &Matches) -> bool {
         return true;
     }
 
-    // The findings that would fail the gate may all be in the baseline.
-    if args.baseline.is_some() {
+    // The findings that would fail the gate may all be in the baseline, or waived on the node.
+    if args.baseline.is_some() || args.use_node {
         return true;
     }
 
     let mut matches = matches.clone();
-    ScanWaivers { files: ignored, args, baseline: None }.suppress(&content.sbom, &mut matches);
+    ScanWaivers { files: ignored, args, of_node: None, baseline: None }
+        .suppress(&content.sbom, &mut matches);
 
     let passes = |least| matches.findings.iter().all(|finding| finding.severity < least);
     args.fail_on.is_some_and(passes) && matches.findings.iter().any(lacks_rating)

@@ -68,6 +68,18 @@ impl<'a> Subject<'a> {
         Self { previous: baseline.map_or(Previous::Unknown, Previous::Sbom), ..self }
     }
 
+    /// Returns the name that selects a node's waivers. It is `*` if the target has none.
+    pub(super) fn name_on_node(&self) -> String {
+        let name = self.source.as_ref().unwrap_or(&self.name);
+        if source_name::is_unknown(name) || name.registry.is_empty() {
+            return "*".to_owned();
+        }
+
+        // A revision need not be a valid tag.
+        let tag = Some(&name.tag).filter(|tag| self.source.is_none() && !tag.is_empty());
+        name.full_repository() + &tag.map(|tag| format!(":{tag}")).unwrap_or_default()
+    }
+
     /// Evaluates the target as it is.
     pub(super) fn verdict(&self, policy: &Policy, matches: &Matches) -> Evaluation {
         self.evaluate(policy, &self.content.sbom, matches)

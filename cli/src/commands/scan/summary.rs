@@ -26,7 +26,8 @@ const REMARKS: [&str; 8] = [
 const LISTED_MAX: usize = 10;
 
 /// Why findings are suppressed, by rule. Other rules are shown by their code.
-const REASONS: [(&str, &str); 10] = [
+const REASONS: [(&str, &str); 11] = [
+    ("accepted_risk", "accepted on the node"),
     ("ignore_file", "by an ignore file"),
     ("ignored_state", "by --ignore-states"),
     ("severity", "by --severity"),

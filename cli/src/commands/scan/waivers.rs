@@ -3,6 +3,7 @@
 use super::ScanArgs;
 use super::changes::Baseline;
 use super::ignore::IgnoreFile;
+use super::node::NodeWaivers;
 use super::target::Content;
 use crate::Session;
 use kedge_api::kedge::findings::convert::fix_word;
@@ -15,6 +16,7 @@ use kedge_assess::{PartlyClosed, Waivers};
 pub(super) struct ScanWaivers<'a> {
     pub(super) files: &'a [IgnoreFile],
     pub(super) args: &'a ScanArgs,
+    pub(super) of_node: Option<&'a NodeWaivers>,
     pub(super) baseline: Option<&'a Baseline>,
 }
 
@@ -28,6 +30,9 @@ impl ScanWaivers<'_> {
     pub(super) fn suppress(&self, sbom: &Sbom, matches: &mut Matches) {
         for file in self.files {
             file.apply(sbom, matches);
+        }
+        if let Some(waivers) = self.of_node {
+            waivers.suppress(matches);
         }
 
         for finding in std::mem::take(&mut matches.findings) {

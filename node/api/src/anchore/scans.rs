@@ -2,7 +2,7 @@
 
 use crate::anchore::checks::PolicyEvaluation;
 use crate::anchore::vulnerabilities::ImagePackageVulnerability;
-use crate::kedge::findings::NotChecked;
+use crate::kedge::findings::{NotChecked, SuppressedFinding};
 use crate::query::flag;
 use crate::routes::Access::InAccount;
 use crate::routes::{ApiFamily, Body, Repeat, Timeout};
@@ -46,6 +46,9 @@ pub struct VulnerabilityScanQuery {
     /// Include `description` in the response.
     #[serde(default, deserialize_with = "flag")]
     pub include_vuln_description: Option<bool>,
+    /// Apply the waivers for this repository or tag, and list the findings that waivers close. With
+    /// `*`, only the waivers for the whole account apply.
+    pub kedge_name: Option<String>,
     /// Whether to consider fixes from extended support (EUS, E4S, ESM and LTSS). Detected from the
     /// packages if omitted.
     #[serde(default, deserialize_with = "flag")]
@@ -62,6 +65,9 @@ pub struct SbomVulnerabilitiesResponse {
     /// Gaps in the scan, one entry per kind.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kedge_not_checked: Option<Vec<NotChecked>>,
+    /// With `kedge_name`: the findings that a decision, an exception or a VEX statement closes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kedge_waived: Option<Vec<SuppressedFinding>>,
 }
 
 /// Response of `POST /v2/scan`.

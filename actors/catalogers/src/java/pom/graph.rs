@@ -69,6 +69,16 @@ impl Graph {
         graph
     }
 
+    /// Yields the runtime dependencies whose version a parent or BOM outside the tree selects, each
+    /// after that parent or BOM.
+    pub(super) fn externally_managed(&self) -> impl Iterator<Item = (String, String)> {
+        self.nodes.iter().filter(|node| !node.is_development).filter_map(|node| {
+            let version = node.version.as_ref()?;
+            let source = self.management.source(&node.dependency.key(), version)?;
+            Some((source.to_string(), node.dependency.id(version).to_string()))
+        })
+    }
+
     /// Returns true if run-time dependencies may be missing or have other versions.
     pub(super) fn is_incomplete(&self) -> bool {
         self.is_cut

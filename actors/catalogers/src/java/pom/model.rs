@@ -17,11 +17,13 @@ pub(super) struct Lineage {
     poms: Vec<Rc<Pom>>,
     /// The first parent that could not be resolved.
     pub(super) missing: Option<ArtifactId>,
+    /// The nearest parent that is not in the scanned tree, with its index in `poms`.
+    external: Option<(usize, Rc<ArtifactId>)>,
 }
 
 impl Lineage {
     pub(super) fn alone(pom: Rc<Pom>) -> Self {
-        Self { poms: vec![pom], missing: None }
+        Self { poms: vec![pom], missing: None, external: None }
     }
 
     pub(super) fn coordinates(&self) -> Option<Coordinates> {
@@ -101,8 +103,25 @@ pub(super) struct Management {
     /// Imported BOMs in order of precedence. Each BOM's own imports are already merged into its
     /// `entries`.
     imports: Vec<Rc<Management>>,
+    /// For each of `imports`, the parent or BOM through which it comes from outside the tree.
+    import_sources: Vec<Option<Rc<ArtifactId>>>,
+    /// The same for each of `entries`.
+    entry_sources: HashMap<String, Option<Rc<ArtifactId>>>,
     /// The first imported BOM, or parent of an imported BOM, that was not found.
     pub(super) missing: Option<ArtifactId>,
+}
+
+impl Management {
+    /// Returns the parent or BOM outside the tree that selects this version of a dependency.
+    pub(super) fn source(&self, key: &str, version: &str) -> Option<&ArtifactId> {
+        let imported = || {
+            let mut imports = self.imports.iter().zip(&self.import_sources);
+            imports.find_map(|(bom, source)| Some((bom.entries.get(key)?, source)))
+        };
+        let (entry, source) =
+            self.entries.get(key).zip(self.entry_sources.get(key)).or_else(imported)?;
+        source.as_deref().filter(|_| entry.version == version)
+    }
 }
 
 /// What the POM of a dependency contributes to a graph.
@@ -198,6 +217,9 @@ impl<'a> Resolver<'a> {
                 break;
             };
             (path, child) = parent;
+            if path.is_none() {
+                lineage.external.get_or_insert((lineage.poms.len(), Rc::new(id)));
+            }
             lineage.poms.push(Rc::clone(&child));
         }
         lineage
@@ -207,8 +229,11 @@ impl<'a> Resolver<'a> {
     /// imports that led to this project.
     pub(super) fn management(&mut self, lineage: &Lineage, depth: usize) -> Management {
         let mut management = Management::default();
-        let mut imports: Vec<ArtifactId> = Vec::new();
-        for pom in &lineage.poms {
+        let mut imports = Vec::new();
+        for (index, pom) in lineage.poms.iter().enumerate() {
+            let external = lineage.external.as_ref().filter(|(first, _)| index >= *first);
+            let source = external.map(|(_, id)| Rc::clone(id));
+
             let mut own = HashMap::new();
             for written in &pom.managed {
                 if !self.spend(1 + written.exclusions.len(), 0) {
@@ -216,8 +241,14 @@ impl<'a> Resolver<'a> {
                 }
                 let entry = lineage.dependency(written);
                 if entry.scope == "import" {
-                    imports.push(entry.id(&entry.version));
+                    imports.push((entry.id(&entry.version), source.clone()));
                 } else {
+                    if depth == 0 {
+                        management
+                            .entry_sources
+                            .entry(entry.key())
+                            .or_insert_with(|| source.clone());
+                    }
                     own.insert(entry.key(), Rc::new(entry));
                 }
             }
@@ -225,8 +256,12 @@ impl<'a> Resolver<'a> {
             own.extend(management.entries);
             management.entries = own;
         }
-        for id in imports {
+        for (id, parent) in imports {
             let bom = self.bom(&id, depth);
+            if bom.is_some() {
+                let itself = (!self.modules.contains_key(&id)).then(|| Rc::new(id.clone()));
+                management.import_sources.push(parent.or(itself));
+            }
             let missing = bom.as_ref().map_or(Some(id), |bom| bom.missing.clone());
             management.missing = management.missing.or(missing);
             management.imports.extend(bom);

@@ -230,6 +230,23 @@ fn the_nearest_declaration_wins_and_scopes_are_derived() {
 }
 
 #[test]
+fn a_remark_names_the_parent_or_bom_that_selects_a_version() {
+    let repository = Repository::of(&[
+        ("base:1", &manages(&["a:1", "d:1", "inner:1 import"])),
+        ("inner:1", &manages(&["b:1"])),
+        ("own:1", &manages(&["c:1"])),
+    ]);
+    let project =
+        parent("base:1") + &manages(&["own:1 import", "d:2"]) + &needs(&["a", "b", "c", "d"]);
+
+    let found = resolve(&project, &repository);
+
+    let managers = ["g:a:1", "g:b:1", "g:c:1", "g:d:2"]
+        .map(|it| kedge_artifact::java::manager_of(&found.problems, it));
+    assert_eq!(managers, [Some("g:base:1"), Some("g:base:1"), Some("g:own:1"), None]);
+}
+
+#[test]
 fn parents_and_boms_manage_direct_and_indirect_dependencies() {
     let base = "<properties><v>1</v></properties>".to_owned()
         + &manages(&["a:${v}", "bom:1 import", "late:1 import"])

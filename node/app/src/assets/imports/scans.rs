@@ -122,6 +122,7 @@ fn report(result: &ScanResult, with_descriptions: bool) -> SbomVulnerabilitiesRe
         sbom_id: result.id.to_string(),
         vulnerabilities,
         kedge_not_checked: Some(convert::not_checked(&result.not_checked)),
+        kedge_waived: None,
     }
 }
 
@@ -169,16 +170,23 @@ async fn vulnerability_scan_sbom(
     mut request: Request,
     VulnerabilityScanSbom { query }: VulnerabilityScanSbom,
 ) -> Result<Serialized<SbomVulnerabilitiesResponse>, AppError> {
-    let VulnerabilityScanQuery { include_vuln_description, extended_support } = query;
+    let VulnerabilityScanQuery { include_vuln_description, kedge_name, extended_support } = query;
     let caller = &request.take_caller()?;
     let upload = receive_upload(cx, caller, Permission::GetImage, request).await?;
     cx.allow(caller, Permission::GetImage)?;
     let Received { bytes, turn, .. } = upload.finish().await?;
     let attachments = ImportAttachments::default();
-    let result = scan(cx, caller, &turn, bytes, attachments, None, extended_support).await?;
+    let name = kedge_name.as_deref();
+    let result = scan(cx, caller, &turn, bytes, attachments, name, extended_support).await?;
     drop(turn);
     let with_descriptions = include_vuln_description.unwrap_or(false);
-    large(move || Ok(report(&result, with_descriptions))).await
+
+    large(move || {
+        let waived = result.matches.suppressed.iter().filter(|it| it.finding.vex.is_some());
+        let kedge_waived = kedge_name.map(|_| waived.map(convert::suppressed).collect());
+        Ok(SbomVulnerabilitiesResponse { kedge_waived, ..report(&result, with_descriptions) })
+    })
+    .await
 }
 
 async fn scan(
