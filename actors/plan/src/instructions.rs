@@ -122,7 +122,8 @@ fn python(upgrades: &[Upgrade<'_>], origin: &Origin) -> Vec<StepInstruction> {
 
 fn uv(requirement: &str, origin: &Origin) -> Option<StepInstruction> {
     let add = |project: &String| {
-        is_plain(project, "._-").then(|| format!("uv add --package {project} {requirement}"))
+        is_plain(project, "._-")
+            .then(|| format!("uv add --no-sync --package {project} {requirement}"))
     };
     let command = match origin.projects.len() {
         0 => format!("uv lock --upgrade-package {requirement}"),
@@ -188,7 +189,10 @@ fn usage(origin: &Origin) -> (bool, bool) {
 
 fn yarn((old, new): Upgrade<'_>, origin: &Origin) -> Vec<StepInstruction> {
     let (name, to) = (&old.name, &new.version);
-    let (is_direct, is_indirect) = usage(origin);
+
+    // Yarn's lock file does not show which workspace depends on a package, but a resolution covers all.
+    let is_anywhere = origin.has_workspaces && origin.projects.is_empty();
+    let (is_direct, is_indirect) = if is_anywhere { (false, true) } else { usage(origin) };
 
     let mut commands = Vec::new();
     for (project, _) in origin.projects.iter().filter(|(_, is_member)| **is_member) {
@@ -208,7 +212,13 @@ fn yarn((old, new): Upgrade<'_>, origin: &Origin) -> Vec<StepInstruction> {
     if is_indirect {
         commands.push(format!("npm pkg set 'resolutions[{name}]={to}' && yarn install"));
     }
-    vec![instruction("Yarn", "sh", commands.join(" && "))]
+
+    let label = if is_direct {
+        "Yarn"
+    } else {
+        "Yarn (if package.json lists the package, change it there too)"
+    };
+    vec![instruction(label, "sh", commands.join(" && "))]
 }
 
 fn pnpm((old, new): Upgrade<'_>, origin: &Origin) -> Vec<StepInstruction> {
@@ -218,7 +228,8 @@ fn pnpm((old, new): Upgrade<'_>, origin: &Origin) -> Vec<StepInstruction> {
         return vec![instruction("pnpm", "sh", format!("pnpm update --recursive {name}@{to}"))];
     }
 
-    let install = "pnpm install --no-frozen-lockfile";
+    // pnpm keeps the old version in `node_modules` for a week.
+    let install = "pnpm install --no-frozen-lockfile && pnpm prune";
     let command = format!("npm pkg set 'pnpm.overrides[{name}@{from}]={to}' && {install}");
     let setting = format!("overrides:\n  '{name}@{from}': {to}");
     vec![

@@ -27,6 +27,8 @@ pub(crate) struct Graph<'a> {
     /// The versions of each npm package that an application depends on directly.
     npm_direct: HashMap<&'a str, Vec<&'a str>>,
     npm_versions: HashMap<&'a str, Vec<&'a str>>,
+    /// The manifests of workspace members.
+    npm_members: Vec<&'a str>,
     /// The main module of each Go binary.
     go_programs: HashMap<&'a str, &'a str>,
 }
@@ -47,6 +49,8 @@ pub(crate) struct Origin {
     pub(crate) has_direct_sibling: bool,
     /// True if the asset has the npm package in another release series too.
     pub(crate) has_other_series: bool,
+    /// True if the npm project that has the package has workspaces.
+    pub(crate) has_workspaces: bool,
     /// The archive or binary that contains the packages. The user may be the one who builds it.
     pub(crate) built_into: Option<String>,
     /// Another package that has its own copy, which a package manager cannot upgrade.
@@ -78,7 +82,14 @@ impl<'a> Graph<'a> {
         for package in sbom.packages.iter().filter(|it| it.kind == PackageKind::Npm) {
             npm_versions.entry(package.name.as_str()).or_default().push(package.version.as_str());
         }
-        Self { packages, dependents, npm_direct, npm_versions, go_programs }
+
+        let is_member = |it: &&Package| {
+            it.kind == PackageKind::Npm && Provenance::of(&it.purl) == Provenance::Local
+        };
+        let members = sbom.packages.iter().filter(is_member).flat_map(|it| &it.locations);
+        let npm_members = members.map(|it| it.path.as_str()).collect();
+
+        Self { packages, dependents, npm_direct, npm_versions, npm_members, go_programs }
     }
 
     fn parents(&self, package: &Package, place: Option<&str>) -> Vec<&'a Package> {
@@ -123,6 +134,11 @@ impl<'a> Graph<'a> {
                 .any(|version| *version != package.version && is_in_series(package, version)),
             has_other_series: (self.npm_versions.get(package.name.as_str()).into_iter().flatten())
                 .any(|version| !is_in_series(package, version)),
+            has_workspaces: paths().any(|path| {
+                let project = format!("{}/", places::containing(package, path));
+                package.kind == PackageKind::Npm
+                    && self.npm_members.iter().any(|it| it.starts_with(&project))
+            }),
             built_into: built_into.map(str::to_owned),
             bundled_in: owner
                 .map(|it| it.name.as_str())

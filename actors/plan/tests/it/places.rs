@@ -92,7 +92,7 @@ fn the_root_of_a_lock_file_is_not_a_dependency() {
     assert_eq!(instructions(&indirect), ["uv: uv lock --upgrade-package 'x==1.0.1'"]);
     let direct = step("pypi", packages.to_vec(), &[(0, 1), (0, 2)]);
     assert!(direct.via.is_empty());
-    assert_eq!(instructions(&direct), ["uv: uv add --package app 'x==1.0.1'"]);
+    assert_eq!(instructions(&direct), ["uv: uv add --no-sync --package app 'x==1.0.1'"]);
 }
 
 #[test]

@@ -10,6 +10,7 @@ use kedge_artifact::finding::{Finding, Suppressed};
 use kedge_artifact::package::{Package, PackageId};
 use kedge_layers::dockerfile;
 use owo_colors::OwoColorize;
+use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::hash::Hash;
 
@@ -105,7 +106,8 @@ pub(super) fn write(page: &mut Page, content: &Content, last_column: &str, mut r
     for ((heading, is_layer), rows) in group_by(rows, heading) {
         page.heading(&keep_end(&heading, page.width));
 
-        for (id, rows) in group_by(rows, |row| &row.finding.package) {
+        for (id, mut rows) in group_by(rows, |row| &row.finding.package) {
+            rows.sort_by_key(|row| Reverse((row.finding.kev.is_some(), row.finding.severity)));
             write_package(page, content, rows[0].finding, packages.get(id).copied(), is_layer);
             for row in &rows {
                 columns.write(page, row);
