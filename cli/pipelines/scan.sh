@@ -53,8 +53,10 @@ if [[ $help == *--baseline* ]]; then log_format=grouped; fi
 arguments=(--prefer-docker -o "$log_format" -o "$format=$report")
 if [ -n "${INPUT_BASELINE:-}" ]; then
   # actions/checkout fetches only one commit. If this fetch fails, the scan reports the missing baseline.
-  if [[ $INPUT_BASELINE =~ ^[0-9a-f]{40}$ ]] && ! git cat-file -e "$INPUT_BASELINE" 2>/dev/null; then
-    git fetch --quiet --no-tags --depth=1 origin "$INPUT_BASELINE" || true
+  checkout=${INPUT_PATH:-.}
+  [ -d "$checkout" ] || checkout=$(dirname -- "$checkout")
+  if [[ $INPUT_BASELINE =~ ^[0-9a-f]{40}$ ]] && ! git -C "$checkout" cat-file -e "$INPUT_BASELINE" 2>/dev/null; then
+    git -C "$checkout" fetch --quiet --no-tags --depth=1 origin "$INPUT_BASELINE" || true
   fi
   arguments+=("--baseline=$INPUT_BASELINE")
 fi

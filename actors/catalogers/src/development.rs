@@ -73,7 +73,8 @@ pub(super) fn with_manifest(manifest: &str, mut found: CatalogResult) -> Catalog
 
 /// Returns true if a file name indicates development dependencies: `requirements-dev.txt`,
 /// `test.txt`, `environment-dev.yml`. These formats have no groups, so projects use separate files.
-pub(super) fn is_development_file_name(name: &str) -> bool {
+#[must_use]
+pub fn is_development_file_name(name: &str) -> bool {
     let words = ["dev", "develop", "development", "test", "tests", "testing"];
     let mut parts = name.split(|c: char| !c.is_ascii_alphanumeric());
     parts.any(|part| words.iter().any(|word| part.eq_ignore_ascii_case(word)))

@@ -124,7 +124,8 @@ pub static EVIDENCE: &[Evidence] = {
 
         manifest(K::Java, Beside, &["pom.xml"], RESOLVE_MAVEN),
         manifest(K::Java, Beside, &["build.gradle", "build.gradle.kts"], LOCK_GRADLE),
-        manifest(K::Java, Below, &["gradle/*.versions.toml", "*.gradle", "*.gradle.kts"], LOCK_GRADLE),
+        manifest(K::Java, Below, &["gradle/*.versions.toml", "*.gradle", "*.gradle.kts", "gradle.properties"],
+            LOCK_GRADLE),
         manifest(K::Java, Beside, &["build.sbt"],
             "add sbt-dependency-lock and run `sbt dependencyLockWrite`"),
         manifest(K::Java, Beside, &["ivy.xml", "deps.edn", "project.clj"],

@@ -104,6 +104,10 @@ impl<'a> Squash<'a> {
         self.find_versions(sightings, &cover);
         self.downgrade_test_data_gaps(is_project);
         let mut leftovers = self.modules_without_metadata(sightings);
+        if is_project {
+            leftovers.extend(self.broken_links());
+        }
+
         for item in &items {
             let (leftover, is_declaration_used) = outcome(item, &cover);
             leftovers.extend(leftover);
@@ -145,6 +149,33 @@ impl<'a> Squash<'a> {
             })
         };
         self.stack.visible().iter().filter_map(|visible| leftover(&visible.path)).collect()
+    }
+
+    /// Finds the manifests and lock files that link to a file outside the project.
+    fn broken_links(&self) -> Vec<Leftover> {
+        let is_list = |path: &str| {
+            let role = evidence::find(path).map(|found| found.evidence.role);
+            matches!(role, Some(Role::Manifest(..) | Role::LockFile(_)))
+                || path.ends_with(".txt") && self.catalogers.select(path, 0o644, 1).is_some()
+        };
+
+        let links = self
+            .stack
+            .visible()
+            .iter()
+            .filter(|it| self.stack.entry(it.place).kind == FileKind::Symlink);
+        let lists = links
+            .map(|link| &*link.path)
+            .filter(|path| is_list(path) && !evidence::is_in_installed_package(path));
+
+        let leftover = |path: &str| Leftover {
+            path: path.to_owned(),
+            code: "link_target_missing",
+            message: "the file links to one outside the target; scan a directory that has both"
+                .into(),
+            is_gap: !evidence::is_for_development(path),
+        };
+        lists.filter(|path| self.stack.open(path).is_none()).map(leftover).collect()
     }
 
     fn items(&self) -> Vec<Item<'a>> {

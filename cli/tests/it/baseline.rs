@@ -30,10 +30,18 @@ fn gate(home: &Home, target: &str, flags: &[&str]) -> Run {
 }
 
 fn commit(home: &Home) {
-    for arguments in [&["init", "-q"][..], &["add", "-A"], &["commit", "-qm", "change"]] {
+    commit_in(home, "repo");
+}
+
+fn commit_in(home: &Home, directory: &str) {
+    for arguments in [
+        &["init", "-q"][..],
+        &["add", "-A", "--no-warn-embedded-repo"],
+        &["commit", "-qm", "change"],
+    ] {
         let mut git = Command::new("git");
         git.args(["-c", "user.name=test", "-c", "user.email=test@example.com"]).args(arguments);
-        assert!(git.current_dir(home.path("repo")).status().unwrap().success());
+        assert!(git.current_dir(home.path(directory)).status().unwrap().success());
     }
 }
 
@@ -55,7 +63,7 @@ fn only_an_added_finding_fails_with_every_kind_of_baseline() {
         let _ = fs::remove_dir_all(home.path("repo/moved"));
         project(&home, &format!("repo/{directory}"), packages);
 
-        for baseline in ["HEAD", "old", "old.spdx.json", "report.json"] {
+        for baseline in ["HEAD", "./old", "old.spdx.json", "report.json"] {
             let run = gate(&home, "dir:repo", &["--baseline", baseline]);
             assert!(run.code == code && run.stdout.contains(counts), "{baseline}: {run:?}");
         }
@@ -103,11 +111,11 @@ fn an_advisory_that_is_newer_than_the_report_fails_only_an_added_package() {
 fn a_baseline_excuses_neither_malware_nor_missing_data() {
     let home = home(&RECORDS);
     project(&home, "bad", &["tint@1.0.0"]);
-    assert_eq!(gate(&home, "dir:bad", &["--baseline", "bad"]).code, 2);
+    assert_eq!(gate(&home, "dir:bad", &["--baseline", "./bad"]).code, 2);
 
     let without_npm = Home::with_database();
     project(&without_npm, "app", &["parse@1.0.0"]);
-    let run = gate(&without_npm, "dir:app", &["--baseline", "app"]);
+    let run = gate(&without_npm, "dir:app", &["--baseline", "./app"]);
     assert!(run.code == 1 && run.stderr.contains("advisory_data_missing"), "{run:?}");
 }
 
@@ -119,7 +127,7 @@ fn an_unreadable_baseline_is_an_error() {
     fs::write(home.path("empty.log"), "").unwrap();
     fs::write(home.path("cut.json"), r#"{"kind": "ScanResult", "#).unwrap();
 
-    for baseline in ["origin/main", "missing.json", "empty.log", "cut.json", ""] {
+    for baseline in ["origin/main", "missing.json", "./empty.log", "cut.json", ""] {
         let run = gate(&home, "dir:repo", &["--baseline", baseline]);
         assert!(run.code == 1 && run.stderr.contains("baseline_unreadable"), "{baseline}: {run:?}");
     }
@@ -131,11 +139,11 @@ fn a_gap_of_the_baseline_may_move_but_not_multiply() {
     put(&home.path("old"), "a/package.json", UNLOCKED);
     put(&home.path("new"), "b/package.json", UNLOCKED);
 
-    let run = gate(&home, "dir:new", &["--baseline", "old"]);
+    let run = gate(&home, "dir:new", &["--baseline", "./old"]);
     assert!(run.code == 0 && run.stdout.contains("NOT CHECKED: /b/package.json"), "{run:?}");
 
     put(&home.path("new"), "c/package.json", UNLOCKED);
-    assert_eq!(gate(&home, "dir:new", &["--baseline", "old"]).code, 1);
+    assert_eq!(gate(&home, "dir:new", &["--baseline", "./old"]).code, 1);
 }
 
 #[test]
@@ -218,4 +226,101 @@ fn a_finding_that_the_node_waives_passes_only_in_that_version() {
 
     project(&home, "app", &["parse@1.1.0"]);
     assert_eq!(gate(&home, "dir:app", &flags).code, 2);
+}
+
+#[test]
+fn a_gap_is_new_if_its_file_or_its_build_has_changed() {
+    let home = home(&[("npm", "parse", "CVE-2030-1"), ("Maven", "a:b", "CVE-2030-3")]);
+    let build = "dependencies {\n  implementation \"a:c:$release\"\n}\n";
+
+    for (file, before, after) in [
+        ("tool/package.json", UNLOCKED, r#"{"name": "tool", "dependencies": {"left": "^1"}}"#),
+        ("gradle.properties", "release=1.30", "release=1.20"),
+    ] {
+        put(&home.path("app"), "lib/build.gradle", build);
+        put(&home.path("app"), file, before);
+        home.ok(&["scan", "dir:app", "-o", "json=report.json"]);
+        assert_eq!(gate(&home, "dir:app", &["--baseline", "report.json"]).code, 0, "{file}");
+
+        put(&home.path("app"), file, after);
+        let run = gate(&home, "dir:app", &["--baseline", "report.json"]);
+        assert!(run.code == 1 && run.stdout.contains("0 new, 0 unchanged"), "{file}: {run:?}");
+    }
+}
+
+#[test]
+fn a_finding_that_leaves_an_ignored_path_is_new() {
+    let home = home(&RECORDS);
+    project(&home, "old/tools", &["parse@1.0.0"]);
+    project(&home, "new/api", &["parse@1.0.0"]);
+    fs::write(home.path("rules.yaml"), "ignore:\n  - package: {location: '/tools/**'}\n").unwrap();
+    home.ok(&["scan", "dir:old", "--ignore-file", "rules.yaml", "-o", "json=report.json"]);
+
+    for baseline in ["./old", "report.json"] {
+        let flags = ["--baseline", baseline, "--ignore-file", "rules.yaml"];
+        assert_eq!(gate(&home, "dir:new", &flags).code, 2, "{baseline}");
+    }
+}
+
+#[test]
+fn a_revision_has_its_submodules_and_no_directory_replaces_it() {
+    let home = home(&RECORDS);
+    project(&home, "repo/library", &["parse@1.0.0"]);
+    commit_in(&home, "repo/library");
+    put(
+        &home.path("repo"),
+        ".gitmodules",
+        "[submodule \"library\"]\npath = library\nurl = ../none\n",
+    );
+    commit(&home);
+    assert_eq!(gate(&home, "dir:repo", &["--baseline", "HEAD"]).code, 0);
+
+    project(&home, "repo/web", &["zip@1.0.0"]);
+    project(&home, "HEAD", &["parse@1.0.0", "zip@1.0.0"]);
+    assert_eq!(gate(&home, "dir:repo", &["--baseline", "HEAD"]).code, 2);
+}
+
+#[test]
+#[cfg(unix)]
+fn a_list_that_links_out_of_the_target_is_a_gap() {
+    let home = home(&[]);
+    put(&home.path("repo"), "shared/requirements.txt", "left==1.0\n");
+    put(&home.path("repo"), "app/main.py", "");
+    std::os::unix::fs::symlink(
+        "../shared/requirements.txt",
+        home.path("repo/app/requirements.txt"),
+    )
+    .unwrap();
+
+    let run = gate(&home, "dir:repo/app", &[]);
+    assert!(run.code == 1 && run.stdout.contains("(link_target_missing)"), "{run:?}");
+    assert_eq!(gate(&home, "dir:repo", &[]).code, 0);
+}
+
+#[test]
+fn a_policy_stops_only_new_findings_and_those_that_leave_an_excluded_path() {
+    let home = home(&RECORDS);
+    project(&home, "old/tools", &["parse@1.0.0"]);
+    project(&home, "new/api", &["parse@1.0.0"]);
+
+    for (parameters, code) in
+        [(json!([]), 0), (json!([{"name": "package_path_exclude", "value": "^/tools/"}]), 2)]
+    {
+        let mut params = vec![
+            json!({"name": "package_type", "value": "all"}),
+            json!({"name": "severity_comparison", "value": ">="}),
+        ];
+        params.extend(parameters.as_array().unwrap().clone());
+
+        let rule = json!({"id": "r", "gate": "vulnerabilities", "trigger": "package", "action": "STOP", "params": params});
+        let policy = json!({"id": "p", "name": "p", "version": "2",
+            "rule_sets": [{"id": "s", "name": "s", "version": "2", "rules": [rule]}],
+            "mappings": [{"id": "m", "name": "m", "registry": "*", "repository": "*",
+                "image": {"type": "tag", "value": "*"}, "rule_set_ids": ["s"], "allowlist_ids": []}]});
+        fs::write(home.path("policy.json"), policy.to_string()).unwrap();
+
+        let scan = ["scan", "dir:new", "--policy", "policy.json", "--fail-on-policy"];
+        assert_eq!(home.run(&scan).code, 2);
+        assert_eq!(home.run(&[&scan[..], &["--baseline", "./old"]].concat()).code, code);
+    }
 }

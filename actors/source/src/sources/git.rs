@@ -2,7 +2,7 @@
 //!
 //! Uses the installed `git`, because a Git library with HTTP and SSH support would be larger than
 //! all other sources together. It runs without hooks, user or system configuration, prompts or
-//! submodules. It may use only HTTPS, SSH and local paths, fetches one commit, and has limits on
+//! remote submodules. It may use only HTTPS, SSH and local paths, fetches one commit, and has limits on
 //! time and disk space.
 
 use crate::error::TargetError;
@@ -32,13 +32,21 @@ pub struct GitLocation {
     /// The directory or file to read, relative to the repository. It is empty if the revision
     /// lacks it.
     pub path: PathBuf,
+    /// Whether to add the submodules that are checked out in a local repository. No URL in
+    /// `.gitmodules` is used.
+    pub has_submodules: bool,
 }
 
 impl GitLocation {
     #[must_use]
     pub fn new(repository: &str, revision: Option<&str>) -> Self {
         let revision = revision.map(str::to_owned);
-        Self { repository: repository.to_owned(), revision, path: PathBuf::new() }
+        Self {
+            repository: repository.to_owned(),
+            revision,
+            path: PathBuf::new(),
+            has_submodules: false,
+        }
     }
 }
 
@@ -101,13 +109,8 @@ fn check_out(
     let tree = folder.path().join("tree");
     fs::create_dir(&tree).map_err(|error| failed(place, error.to_string()))?;
     let git = Git { place, environment, tree: &tree, deadline: Instant::now() + GIT_TIMEOUT };
-    git.run(&["init", "--quiet", "--template="])?;
-    let mut fetch = vec!["fetch", "--quiet", "--depth=1", "--no-tags", "--no-recurse-submodules"];
-    fetch.extend(["--", source.as_str(), revision]);
-    git.run(&fetch)?;
-    git.run(&["checkout", "--quiet", "--detach", "FETCH_HEAD"])?;
-    let commit = git.run(&["rev-parse", "HEAD"])?;
-    fs::remove_dir_all(tree.join(".git")).map_err(|error| failed(place, error.to_string()))?;
+    let local = place.has_submodules.then(|| Path::new(&place.repository));
+    let commit = git.check_out(&source, revision, local)?;
 
     let part = part_of(&tree, &place.path).map_err(|error| failed(place, error.to_string()))?;
     Ok(Checkout { inner: DirectorySource::new(part), commit, _directory: folder })
@@ -158,6 +161,57 @@ struct Git<'a> {
 }
 
 impl Git<'_> {
+    /// Returns the commit. `local` is the working directory that has the submodules.
+    fn check_out(
+        &self,
+        source: &str,
+        revision: &str,
+        local: Option<&Path>,
+    ) -> Result<String, TargetError> {
+        self.run(&["init", "--quiet", "--template="])?;
+        let mut fetch =
+            vec!["fetch", "--quiet", "--depth=1", "--no-tags", "--no-recurse-submodules"];
+        fetch.extend(["--", source, revision]);
+        self.run(&fetch)?;
+        self.run(&["checkout", "--quiet", "--detach", "FETCH_HEAD"])?;
+
+        if let Some(local) = local {
+            self.add_submodules(local)?;
+        }
+
+        let commit = self.run(&["rev-parse", "HEAD"])?;
+        let removed = fs::remove_dir_all(self.tree.join(".git"));
+        removed.map(|()| commit).map_err(|error| failed(self.place, error.to_string()))
+    }
+
+    fn add_submodules(&self, local: &Path) -> Result<(), TargetError> {
+        let list = ["config", "--blob", "HEAD:.gitmodules", "--get-regexp", r"\.path$"];
+        let lines = self.run(&list).unwrap_or_default();
+
+        for (_, path) in lines.lines().filter_map(|line| line.split_once(".path ")) {
+            // Only the tree proves that the path is a submodule, and so inside the checkout.
+            let entry = self
+                .run(&["--literal-pathspecs", "ls-tree", "HEAD", "--", path])
+                .unwrap_or_default();
+            let Some((commit, name)) =
+                entry.strip_prefix("160000 commit ").and_then(|it| it.split_once('\t'))
+            else {
+                continue;
+            };
+
+            let repository = local.join(path);
+            if name == path && repository.join(".git").exists() {
+                let source = source(&GitLocation::new(&repository.to_string_lossy(), None))?;
+                Git { tree: &self.tree.join(path), ..*self }.check_out(
+                    &source,
+                    commit,
+                    Some(&repository),
+                )?;
+            }
+        }
+        Ok(())
+    }
+
     /// Runs a git command and returns its trimmed output.
     fn run(&self, arguments: &[&str]) -> Result<String, TargetError> {
         let mut command = Command::new("git");

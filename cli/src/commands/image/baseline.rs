@@ -37,22 +37,26 @@ impl<'a> Comparison<'a> {
         result: &'a PolicyEvaluationResult,
         baseline: &PolicyEvaluationResult,
     ) -> Self {
-        let mut before: HashMap<_, usize> = HashMap::new();
-        for key in stops(baseline).filter_map(key) {
-            *before.entry(key).or_default() += 1;
-        }
-
-        let mut new = Vec::new();
-        let mut unchanged_count = 0;
-        for finding in stops(result) {
-            match key(finding).and_then(|key| before.get_mut(&key)).filter(|count| **count > 0) {
-                Some(count) => {
-                    *count -= 1;
-                    unchanged_count += 1;
-                }
-                None => new.push(finding),
+        let mut before: HashMap<_, Vec<&String>> = HashMap::new();
+        for finding in stops(baseline) {
+            if let Some(key) = key(finding) {
+                before.entry(key).or_default().push(&finding.message);
             }
         }
+
+        // Equal messages are paired first, so that the copy that was added is the one left over.
+        let mut new: Vec<_> = stops(result).collect();
+        for needs_same_message in [true, false] {
+            new.retain(|finding| {
+                let Some(messages) = key(finding).and_then(|key| before.get_mut(&key)) else {
+                    return true;
+                };
+                let index =
+                    messages.iter().position(|it| !needs_same_message || **it == finding.message);
+                index.map(|index| messages.swap_remove(index)).is_none()
+            });
+        }
+        let unchanged_count = stops(result).count() - new.len();
 
         // A node lists only the first results of a very large evaluation.
         let is_explained = result.final_action_reason == FinalActionReason::PolicyEvaluation
@@ -61,7 +65,7 @@ impl<'a> Comparison<'a> {
         let status =
             if is_explained && new.is_empty() { PolicyStatus::Pass } else { result.status };
 
-        Self { new, unchanged_count, fixed_count: before.values().sum(), status }
+        Self { new, unchanged_count, fixed_count: before.values().map(Vec::len).sum(), status }
     }
 }
 

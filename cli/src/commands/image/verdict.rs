@@ -122,7 +122,13 @@ pub(crate) async fn run(session: &Session, args: CheckArgs) -> Result<Exit, Fail
 
     let comparison = baseline.as_ref().map(|baseline| Comparison::of(result, baseline));
     let status = comparison.as_ref().map_or(result.status, |comparison| comparison.status);
-    if status == PolicyStatus::Fail && !args.history && args.output.has_table() {
+
+    // The node's plan would also require the fixes for unchanged findings.
+    if status == PolicyStatus::Fail
+        && baseline.is_none()
+        && !args.history
+        && args.output.has_table()
+    {
         let mut command = vec!["image", "fix", &args.image];
         command.extend(args.tag.iter().flat_map(|tag| ["--tag", tag]));
         command.extend(policy_id.iter().flat_map(|id| ["--policy", id]));

@@ -1,20 +1,23 @@
 //! `--baseline`: finds and reads the earlier state that a target is compared with.
 
 use super::changes::Baseline;
-use super::data::Advisories;
+use super::data::{Advisories, Query};
 use super::document::{self, ScanDocument};
 use super::reports::repository;
 use super::target::{self, Content, NOT_RECOGNIZED, ResolvedTarget, TargetFlags};
+use super::waivers::ScanWaivers;
 use super::{ScanArgs, bases};
 use crate::exit::Failure;
 use crate::{Session, input};
 use kedge_artifact::sbom::Sbom;
-use kedge_matcher::MatchOptions;
 use kedge_source::{GitLocation, TargetSpec};
 use std::path::Path;
 use std::process::{Command, Stdio};
 
 const UNREADABLE: &str = "baseline_unreadable";
+
+/// A baseline with such an ending is a file, and not a Git revision.
+const FILE_ENDINGS: [&str; 4] = [".json", ".xml", ".spdx", ".tar"];
 
 /// A baseline that was found, but not analyzed yet.
 pub(super) enum LocatedBaseline {
@@ -38,8 +41,10 @@ impl LocatedBaseline {
             return Err(Failure::error("expected a revision, a target or a report"));
         }
 
-        // An image could be named `origin/main`, but it is no baseline for a checkout.
-        let is_target = text.contains(':') || Path::new(text).exists();
+        // The spelling decides, because the scanned change could add a file named like the revision.
+        let is_target = text.contains(':')
+            || text.starts_with(['.', '/', '\\'])
+            || FILE_ENDINGS.iter().any(|ending| text.ends_with(ending));
         if let ResolvedTarget::Content(TargetSpec::Directory(path) | TargetSpec::File(path)) =
             scanned
             && !is_target
@@ -78,8 +83,12 @@ impl LocatedBaseline {
             flags.exclude.clone_from(&args.target_flags.exclude);
         }
 
-        let content = args.open(session, text, located, &flags).await;
-        let content = content.map_err(|failure| unreadable(text, failure))?;
+        session.ui.finished("Baseline", text);
+        let is_revision = matches!(located, ResolvedTarget::Content(TargetSpec::Git(_)));
+        let content = args.open(session, text, located, &flags).await.map_err(|failure| {
+            let hint = "in a partial clone, fetch its files first: git diff --stat REVISION";
+            unreadable(text, if is_revision { failure.hint(hint) } else { failure })
+        })?;
         if let Some(note) = content.notes.iter().find(|note| note.code == NOT_RECOGNIZED) {
             return Err(unreadable(text, Failure::error(&note.message)));
         }
@@ -100,13 +109,13 @@ impl ReadBaseline {
         }
     }
 
-    /// Matches the baseline with the data and options of the scan.
+    /// Matches the baseline with the data, options and waivers of the scan.
     pub(super) async fn matched(
         &self,
         session: &Session,
-        scanned: &Content,
+        query: &Query<'_>,
         advisories: &mut Advisories<'_>,
-        options: &MatchOptions,
+        waivers: ScanWaivers<'_>,
     ) -> Result<Baseline, Failure> {
         let content = match self {
             Self::Target(content) => content,
@@ -117,14 +126,15 @@ impl ReadBaseline {
                          findings from advisories published since then count as new",
                     );
                 }
-                return Ok(Baseline::of_report(report, scanned));
+                return Ok(Baseline::of_report(report, query));
             }
         };
 
         loop {
-            let matches = advisories.find(&content.sbom, options);
+            let mut matches = advisories.find(&content.sbom, query.options);
             if !advisories.fetch_missed().await? {
-                return Ok(Baseline::of_target(content, &matches, scanned));
+                waivers.suppress(&content.sbom, &mut matches);
+                return Ok(Baseline::of_target(content, &matches, query));
             }
         }
     }
@@ -140,7 +150,7 @@ fn revision(text: &str, path: &Path) -> Result<GitLocation, Failure> {
     let path = path.canonicalize().map_err(|error| Failure::file(path, &error))?;
     let Some(root) = repository::root(&path) else {
         return Err(Failure::error(
-            "there is no such file, and the target is not in a Git repository",
+            "the target is not in a Git repository; for a path, write ./PATH",
         ));
     };
 
@@ -157,10 +167,13 @@ fn revision(text: &str, path: &Path) -> Result<GitLocation, Failure> {
     if !output.status.success() {
         let hint =
             "in a shallow clone, fetch the revision first: git fetch --depth=1 origin REVISION";
-        return Err(Failure::error("there is no such file or Git revision").hint(hint));
+        return Err(
+            Failure::error("there is no such Git revision; for a path, write ./PATH").hint(hint)
+        );
     }
 
     let commit = String::from_utf8_lossy(&output.stdout);
     let whole = GitLocation::new(&root.to_string_lossy(), Some(commit.trim()));
-    Ok(GitLocation { path: path.strip_prefix(root).unwrap_or(&path).to_owned(), ..whole })
+    let path = path.strip_prefix(root).unwrap_or(&path).to_owned();
+    Ok(GitLocation { path, has_submodules: true, ..whole })
 }

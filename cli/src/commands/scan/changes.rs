@@ -2,38 +2,49 @@
 //! the same vulnerability in the same package, whatever its version and path, and at least as often.
 //! Unchanged findings are suppressed, so every gate, policy and fix plan sees only the new ones.
 
-use super::accepted::path_of;
+use super::data::Query;
 use super::document::{Changes, ScanDocument};
+use super::gap_identity;
 use super::target::Content;
 use kedge_api::kedge::findings::{self as api, convert};
+use kedge_artifact::distro::Distro;
 use kedge_artifact::finding::{Finding, Matches, Suppressed};
 use kedge_artifact::package::{Package, PackageId};
-use kedge_artifact::problem::{Problem, ProblemSeverity};
+use kedge_artifact::problem::Problem;
 use kedge_artifact::sbom::Sbom;
+use kedge_catalogers::development::is_development_file_name;
 use kedge_catalogers::evidence::{self, Role};
+use kedge_policy::Policy;
 use std::collections::{HashMap, HashSet};
 
 /// The rule of a suppressed finding that the baseline has too.
 pub(super) const RULE: &str = "baseline";
 
-/// Rules that suppress a finding by the user's choice. The package is still affected.
-const WAIVER_RULES: [&str; 6] =
-    [RULE, "accepted_risk", "ignore_file", "ignored_state", "severity", "not_fixed"];
+/// Rules that suppress a finding wherever it is. A report that has such a finding has it in its backlog.
+const BACKLOG_RULES: [&str; 5] = [RULE, "accepted_risk", "ignored_state", "severity", "not_fixed"];
 
 /// A package without its version, and one ID of a vulnerability.
 type Key = (String, String);
 
+struct Occurrence {
+    version: String,
+    path: String,
+    copies: usize,
+}
+
 pub(super) struct Baseline {
     findings: Vec<api::Finding>,
-    /// The affected versions, each with its number of copies.
-    affected: HashMap<Key, Vec<(String, usize)>>,
+    affected: HashMap<Key, Vec<Occurrence>>,
     /// A report cannot be matched again. An advisory that is newer than the report would have
     /// affected these packages too. The values are numbers of copies.
     packages_of_report: HashMap<String, usize>,
     /// Matches that the report rules out, such as for a function that was not linked.
     ruled_out: HashSet<Key>,
-    /// The code and place of each gap.
-    gaps: Vec<(String, String)>,
+    /// The identities of the gaps that have one, and the number of all gaps.
+    gaps: Vec<String>,
+    gap_count: usize,
+    /// A policy with rules about paths may accept a finding only where it was.
+    compares_paths: bool,
     /// Only two directories have comparable numbers of copies.
     counts_copies: bool,
 }
@@ -53,7 +64,12 @@ fn copies(package: &Package) -> usize {
     let is_list = |path: &&str| {
         let role = evidence::find(path).map(|found| found.evidence.role);
         let is_named = matches!(role, Some(Role::LockFile(_) | Role::Manifest(..)));
-        (is_named || path.ends_with(".txt")) && !evidence::is_in_installed_package(path)
+        let is_for_development = is_development_file_name(path.rsplit('/').next().unwrap_or(path))
+            || evidence::is_for_development(path);
+
+        (is_named || path.ends_with(".txt"))
+            && (package.development || !is_for_development)
+            && !evidence::is_in_installed_package(path)
     };
 
     let paths = package.locations.iter().map(|it| it.path.trim_start_matches('/')).filter(is_list);
@@ -86,41 +102,39 @@ fn key(finding: &Finding, id: &str) -> Key {
     (identity(finding.package_kind.as_str(), &finding.package_name), id.to_owned())
 }
 
-/// Returns the findings that affect a package, also if the user has suppressed them.
+/// Returns the findings that no waiver of the user suppresses.
 fn present(matches: &Matches) -> impl Iterator<Item = &Finding> {
-    let waived = matches.suppressed.iter().filter(|it| WAIVER_RULES.contains(&it.rule.as_str()));
-    matches.findings.iter().chain(waived.map(|it| &it.finding))
+    let unchanged = matches.suppressed.iter().filter(|it| it.rule == RULE);
+    matches.findings.iter().chain(unchanged.map(|it| &it.finding))
 }
 
-/// Returns the gaps that the target itself causes. Missing data would be missing on both sides, and
-/// must not let a gate pass.
-fn own_gaps<'a>(sbom: &'a Sbom, matches: &'a Matches) -> impl Iterator<Item = &'a Problem> {
-    let is_own = |it: &&Problem| it.severity == ProblemSeverity::Degraded && !it.place.is_empty();
-    sbom.problems.iter().chain(matches.problems.iter().filter(is_own)).filter(|it| it.is_gap())
-}
-
-/// Returns a gap's place without the directories of its path.
-fn without_directory(place: &str) -> String {
-    let path = path_of(place);
-    let name = path.rsplit('/').next().unwrap_or(path);
-    format!("{}{name}", &place[..place.len() - path.len()])
+fn has_path_rules(policy: &Policy) -> bool {
+    let rules = policy.document().rule_sets.iter().flat_map(|set| &set.rules);
+    rules
+        .flat_map(|rule| &rule.params)
+        .any(|it| it.name.eq_ignore_ascii_case("package_path_exclude"))
 }
 
 impl Baseline {
     fn new(
         findings: Vec<api::Finding>,
         packages: &HashMap<String, usize>,
-        counts_copies: bool,
+        kind: &str,
+        query: &Query<'_>,
     ) -> Self {
+        let counts_copies =
+            kind == "directory" && query.content.kind == kind && !packages.is_empty();
+
         let mut affected: HashMap<Key, Vec<_>> = HashMap::new();
         for finding in &findings {
-            let api::FindingPackage { kind, name, version, .. } = &finding.package;
-            let count = packages.get(&release(kind, name, version)).filter(|_| counts_copies);
+            let api::FindingPackage { kind, name, version, path, .. } = &finding.package;
+            let copies = packages.get(&release(kind, name, version)).filter(|_| counts_copies);
+            let copies = copies.copied().unwrap_or(1);
+
             for key in keys(finding) {
-                affected
-                    .entry(key)
-                    .or_default()
-                    .push((version.clone(), count.copied().unwrap_or(1)));
+                let occurrence =
+                    Occurrence { version: version.clone(), path: path.clone(), copies };
+                affected.entry(key).or_default().push(occurrence);
             }
         }
 
@@ -130,40 +144,42 @@ impl Baseline {
             packages_of_report: HashMap::new(),
             ruled_out: HashSet::new(),
             gaps: Vec::new(),
+            gap_count: 0,
+            compares_paths: query.policy.is_some_and(has_path_rules),
             counts_copies,
         }
     }
 
-    pub(super) fn of_target(content: &Content, matches: &Matches, scanned: &Content) -> Self {
+    pub(super) fn of_target(content: &Content, matches: &Matches, query: &Query<'_>) -> Self {
         let findings = matches.findings.iter().map(convert::finding).collect();
         let packages = tally(inventory(&content.sbom, true));
-        let counts_copies = content.kind == "directory" && scanned.kind == "directory";
 
-        let gaps = own_gaps(&content.sbom, matches).map(|it| (it.code.clone(), it.place.clone()));
-        Self { gaps: gaps.collect(), ..Self::new(findings, &packages, counts_copies) }
+        Self {
+            gaps: gap_identity::all(content, matches),
+            gap_count: gap_identity::own_gaps(content, matches).len(),
+            ..Self::new(findings, &packages, content.kind, query)
+        }
     }
 
-    pub(super) fn of_report(report: &ScanDocument, scanned: &Content) -> Self {
+    pub(super) fn of_report(report: &ScanDocument, query: &Query<'_>) -> Self {
         let (waived, ruled_out): (Vec<_>, Vec<_>) =
-            report.suppressed.iter().partition(|it| WAIVER_RULES.contains(&it.rule.as_str()));
+            report.suppressed.iter().partition(|it| BACKLOG_RULES.contains(&it.rule.as_str()));
         let findings = report.findings.iter().chain(waived.iter().map(|it| &it.finding));
 
         let mut packages = tally(report.sbom.packages.clone().unwrap_or_default());
-        let counts_copies = report.target.kind == "directory"
-            && scanned.kind == "directory"
-            && !packages.is_empty();
-        let baseline = Self::new(findings.cloned().collect(), &packages, counts_copies);
+        let baseline =
+            Self::new(findings.cloned().collect(), &packages, &report.target.kind, query);
 
         // Another release of the distribution has other advisories for the same version.
-        if report.target.distro != scanned.sbom.distro.as_ref().map(|it| it.label()) {
+        if report.target.distro != query.content.sbom.distro.as_ref().map(Distro::label) {
             packages.clear();
         }
 
-        let gaps = report.problems.iter().filter(|it| it.severity == "degraded");
         Self {
             packages_of_report: packages,
             ruled_out: ruled_out.iter().flat_map(|it| keys(&it.finding)).collect(),
-            gaps: gaps.map(|it| (it.code.clone(), it.place.clone())).collect(),
+            gaps: report.sbom.gaps.clone(),
+            gap_count: report.sbom.gaps.len(),
             ..baseline
         }
     }
@@ -196,9 +212,13 @@ impl Baseline {
         let version = &finding.package_version;
 
         if let Some(before) = keys.iter().find_map(|key| self.affected.get(key)) {
-            let total_before: usize = before.iter().map(|(_, count)| count).sum();
+            if self.compares_paths && before.iter().all(|it| it.path != finding.path) {
+                return false;
+            }
+
+            let total_before: usize = before.iter().map(|it| it.copies).sum();
             return total <= total_before
-                || before.iter().any(|it| it.0 == *version && count <= it.1);
+                || before.iter().any(|it| it.version == *version && count <= it.copies);
         }
 
         let release = release(finding.package_kind.as_str(), &finding.package_name, version);
@@ -206,30 +226,28 @@ impl Baseline {
             && !keys.iter().any(|key| self.ruled_out.contains(key))
     }
 
-    /// Returns the baseline's findings that the target no longer has.
-    fn fixed(&self, matches: &Matches) -> Vec<&api::Finding> {
+    /// Returns the baseline's findings that the target no longer has, neither open nor suppressed.
+    fn fixed(&self, matches: &Matches) -> Vec<api::Finding> {
+        let all = matches.findings.iter().chain(matches.suppressed.iter().map(|it| &it.finding));
         let ids = |it: &Finding| [key(it, &it.vulnerability), key(it, it.display_id())];
-        let remaining: HashSet<Key> = present(matches).flat_map(ids).collect();
-        self.findings.iter().filter(|it| keys(it).is_disjoint(&remaining)).collect()
+        let remaining: HashSet<Key> = all.flat_map(ids).collect();
+
+        self.findings.iter().filter(|it| keys(it).is_disjoint(&remaining)).cloned().collect()
     }
 
-    /// Returns the target's gaps that the baseline has too. A gap may have moved to another directory.
+    /// Returns the target's gaps that the baseline has too, at least as often.
     pub(super) fn unchanged_gaps<'a>(
         &self,
-        sbom: &'a Sbom,
+        content: &'a Content,
         matches: &'a Matches,
     ) -> Vec<&'a Problem> {
-        let known: HashSet<(&String, &String)> =
-            self.gaps.iter().map(|it| (&it.0, &it.1)).collect();
-        let (mut unchanged, others): (Vec<_>, Vec<_>) =
-            own_gaps(sbom, matches).partition(|gap| known.contains(&(&gap.code, &gap.place)));
+        let mut before = tally(self.gaps.clone());
+        let mut unchanged = Vec::new();
 
-        let stayed: HashSet<_> = unchanged.iter().map(|gap| (&gap.code, &gap.place)).collect();
-        let label = |code: &str, place: &str| format!("{code} {}", without_directory(place));
-        let mut gone = tally(known.difference(&stayed).map(|it| label(it.0, it.1)).collect());
-
-        for gap in others {
-            if let Some(count) = gone.get_mut(&label(&gap.code, &gap.place)).filter(|it| **it > 0) {
+        for (gap, identity) in gap_identity::own_gaps(content, matches) {
+            if let Some(count) =
+                identity.and_then(|it| before.get_mut(&it)).filter(|count| **count > 0)
+            {
                 *count -= 1;
                 unchanged.push(gap);
             }
@@ -239,16 +257,18 @@ impl Baseline {
 
     /// Describes a result to which the baseline was applied.
     pub(super) fn changes(&self, name: &str, content: &Content, matches: &Matches) -> Changes {
-        let unchanged_gap_count = self.unchanged_gaps(&content.sbom, matches).len();
+        let unchanged_gap_count = self.unchanged_gaps(content, matches).len();
+        let new_gap_count = gap_identity::own_gaps(content, matches).len() - unchanged_gap_count;
 
         Changes {
             name: name.to_owned(),
             new_count: matches.findings.len(),
             unchanged_count: matches.suppressed.iter().filter(|it| it.rule == RULE).count(),
-            fixed: self.fixed(matches).into_iter().cloned().collect(),
-            new_gap_count: own_gaps(&content.sbom, matches).count() - unchanged_gap_count,
+            // A new gap may hide a finding that is still there.
+            fixed: (new_gap_count == 0).then(|| self.fixed(matches)),
+            new_gap_count,
             unchanged_gap_count,
-            fixed_gap_count: self.gaps.len().saturating_sub(unchanged_gap_count),
+            fixed_gap_count: self.gap_count.saturating_sub(unchanged_gap_count + new_gap_count),
         }
     }
 }

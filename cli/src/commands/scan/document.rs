@@ -71,7 +71,8 @@ pub(crate) struct Changes {
     pub(crate) name: String,
     pub(crate) new_count: usize,
     pub(crate) unchanged_count: usize,
-    pub(crate) fixed: Vec<api::Finding>,
+    /// Null if there are new gaps. A gap whose file has changed is new.
+    pub(crate) fixed: Option<Vec<api::Finding>>,
     pub(crate) new_gap_count: usize,
     pub(crate) unchanged_gap_count: usize,
     pub(crate) fixed_gap_count: usize,
@@ -112,6 +113,9 @@ pub(crate) struct SbomSummary {
     /// The packages that were checked, for use as a baseline. Absent before release 0.20.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) packages: Option<Vec<String>>,
+    /// The identities of the target's gaps, for the same use.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) gaps: Vec<String>,
 }
 
 impl ScanDocument {
@@ -143,6 +147,7 @@ impl ScanDocument {
                 generator: format!("{} {}", sbom.generator.name, sbom.generator.version),
                 package_count: sbom.packages.len(),
                 packages: None,
+                gaps: super::gap_identity::all(content, matches),
             },
             generation: matches.generation.clone(),
             engine: matches.engine.clone(),

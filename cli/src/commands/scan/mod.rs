@@ -20,6 +20,7 @@ pub(crate) mod cache;
 mod changes;
 mod data;
 pub(crate) mod document;
+mod gap_identity;
 mod gaps;
 mod gate;
 mod grouped;
@@ -146,11 +147,6 @@ async fn conclude(
     mut matches: Matches,
 ) -> Result<Exit, Failure> {
     let data::Query { args, content, bases, options, ignored, policy, .. } = *query;
-    let baseline = match baseline {
-        Some(read) => Some(read.matched(session, content, &mut advisories, options).await?),
-        None => None,
-    };
-
     let published = policy::published(policy, &advisories.dataset, content)?;
     let subject = Subject::new(content, args.source_name.as_ref(), published.as_ref());
     let subject = subject.after(query.baseline);
@@ -161,12 +157,13 @@ async fn conclude(
         }
         None => None,
     };
-    let waivers = ScanWaivers {
-        files: ignored,
-        args,
-        of_node: of_node.as_ref(),
-        baseline: baseline.as_ref(),
+    let waivers = ScanWaivers { files: ignored, args, of_node: of_node.as_ref(), baseline: None };
+    let baseline = match baseline {
+        Some(read) => Some(read.matched(session, query, &mut advisories, waivers).await?),
+        None => None,
     };
+
+    let waivers = ScanWaivers { baseline: baseline.as_ref(), ..waivers };
     waivers.check_use(session, content, &matches);
     waivers.suppress(&content.sbom, &mut matches);
     session.ui.finished("Findings", &counts(&matches));
@@ -174,7 +171,7 @@ async fn conclude(
 
     let evaluation = policy.map(|policy| subject.verdict(policy, &matches));
 
-    let unchanged = baseline.as_ref().map(|it| it.unchanged_gaps(&content.sbom, &matches));
+    let unchanged = baseline.as_ref().map(|it| it.unchanged_gaps(content, &matches));
     let problems = gaps::problems(&matches, content);
     let gaps = Gaps::new(problems, evaluation.as_ref(), ignored, &unchanged.unwrap_or_default());
 

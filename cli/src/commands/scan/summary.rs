@@ -1,6 +1,7 @@
 //! The closing paragraphs of a scan result: counts, changes, remarks and gaps.
 
 use super::changes;
+use super::document::Changes;
 use super::gaps::Gap;
 use super::grouped::{file_name, group_by};
 use super::render::{Outcome, totals};
@@ -105,25 +106,32 @@ impl Outcome<'_> {
 
     fn changes(&self) -> Vec<String> {
         let Some(changes) = self.changes else { return Vec::new() };
+        let fixed_count = changes.fixed.as_ref().map(|all| format!(" {} fixed,", all.len()));
         let mut lines = vec![format!(
-            "findings compared with {}: {} new, {} fixed, {} unchanged",
+            "findings compared with {}: {} new,{} {} unchanged",
             changes.name,
             changes.new_count,
-            changes.fixed.len(),
+            fixed_count.unwrap_or_default(),
             changes.unchanged_count
         )];
 
-        let fixed = changes.fixed.iter().map(|finding| {
+        let fixed = changes.fixed.iter().flatten().map(|finding| {
             let id = finding.cve.as_ref().unwrap_or(&finding.vulnerability);
             format!("{id} in {}", finding.package.name)
         });
-        if !changes.fixed.is_empty() {
-            lines.push(format!("fixed: {}", listed(fixed.collect())));
-        }
+        let fixed = listed(fixed.collect());
+        lines.extend((!fixed.is_empty()).then(|| format!("fixed: {fixed}")));
 
-        let gaps = [changes.new_gap_count, changes.fixed_gap_count, changes.unchanged_gap_count];
-        if gaps != [0; 3] {
-            lines.push(format!("gaps: {} new, {} fixed, {} unchanged", gaps[0], gaps[1], gaps[2]));
+        let Changes {
+            new_gap_count: new, fixed_gap_count: gone, unchanged_gap_count: same, ..
+        } = *changes;
+        if new + gone + same > 0 {
+            lines.push(format!("gaps: {new} new or changed, {gone} fixed, {same} unchanged"));
+        }
+        if gone > 0 && changes.new_count > 0 {
+            let text = "the baseline was not completely checked, so some new findings may be older; \
+                        scan it to see its gaps";
+            lines.push(text.to_owned());
         }
         lines
     }
