@@ -26,10 +26,13 @@ const VERSION_FILES: [(&str, &str); 5] = [
 /// Lists Netty's modules in the archive: `netty-codec-http.version=4.1.42.Final`.
 const NETTY_VERSIONS: &str = "META-INF/io.netty.versions.properties";
 
+/// Netty has fewer than 60 modules.
+const NETTY_MODULES_MAX: usize = 200;
+
 /// The embedded Tomcat has no directory of its own: it combines those of several archives.
 const TOMCAT: (&str, &str) = ("org.apache.tomcat.embed", "tomcat-embed-core");
 
-/// Maximum size of such a member. The largest has 15 KB.
+/// Maximum size of such a member. Netty's is the largest.
 const VERSION_FILE_BYTES_MAX: usize = 64 << 10;
 
 /// A Java package with fewer classes is not reported as a library.
@@ -153,6 +156,7 @@ fn versions_in(member: &[u8], content: &[u8]) -> Vec<Package> {
 
     let text = String::from_utf8_lossy(content);
     let modules = text.lines().filter_map(|line| line.trim().split_once(".version="));
+    let modules = modules.take(NETTY_MODULES_MAX);
     modules.filter_map(|(artifact, version)| listed("io.netty", artifact, version)).collect()
 }
 

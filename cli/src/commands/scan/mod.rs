@@ -1,13 +1,12 @@
 //! `kedgectl scan`: finds the vulnerabilities of a target, without a node.
 //!
-//! `target` turns the argument into an SBOM and `data` provides the vulnerability database, which
-//! `on_demand` fills. After
-//! matching, VEX documents (`vex`), ignore files (`ignore`, `grype`) and flags (`waivers`) and a `node` move
-//! findings to the suppressed list. So does `changes`, for the findings that the `baseline` has
-//! too. `policy` evaluates the verdict, and `plan` computes the fix plan, with the base
+//! `target` turns the argument into an SBOM, and `signatures` verifies the attachments of an image.
+//! `data` provides the vulnerability database, which `on_demand` fills.
+//!
+//! After matching, VEX documents (`vex`), ignore files (`ignore`, `grype`), a `node` and flags
+//! (`waivers`) move findings to the suppressed list. So does `changes`, for the findings that the
+//! `baseline` has too. `policy` evaluates the verdict, and `plan` computes the fix plan, with the base
 //! images from `bases`. `render`, `grouped`, `summary`, `document` and `reports` write the result.
-//! `signatures` verifies
-//! the attachments of an image before matching.
 //!
 //! A *gap* is something that could not be checked. A *CI gate* is a `--fail-on` flag. It does not
 //! pass while there is a gap, unless the user accepts the gap.
