@@ -57,6 +57,12 @@ pub(crate) fn describe(
     }
     step.description.extend(management_advice(old, sbom, step.compatibility == "major"));
     step.instructions = merged_instructions(&parts);
+    if step.compatibility == "major" && manager(old, sbom).is_some() {
+        for instruction in &mut step.instructions {
+            instruction.label = format!("Only as a last resort, in {}", instruction.label);
+        }
+    }
+
     let bundles: BTreeSet<&String> = parts.iter().flat_map(|it| &it.origin.bundled_in).collect();
     let is_only_bundled = parts.iter().all(|part| part.origin.is_only_bundled);
     if let Some(outer) = bundles.first().filter(|_| is_only_bundled && is_go_toolchain(old)) {
@@ -81,6 +87,10 @@ pub(crate) fn describe(
     step.bundled_in = bundles.first().copied().or(built_into).cloned().unwrap_or_default();
 }
 
+fn manager<'s>(package: &Package, sbom: &'s Sbom) -> Option<&'s str> {
+    manager_of(&sbom.problems, &format!("{}:{}", package.name, package.version))
+}
+
 /// Names the parent, BOM or framework that has selected a Java library's version.
 fn management_advice(package: &Package, sbom: &Sbom, is_major: bool) -> Option<String> {
     const BOOT: &str = "org.springframework.boot:spring-boot";
@@ -88,9 +98,7 @@ fn management_advice(package: &Package, sbom: &Sbom, is_major: bool) -> Option<S
         return None;
     }
 
-    if let Some(manager) =
-        manager_of(&sbom.problems, &format!("{}:{}", package.name, package.version))
-    {
+    if let Some(manager) = manager(package, sbom) {
         let risk = if is_major {
             ", because its other libraries may not work with the new version"
         } else {

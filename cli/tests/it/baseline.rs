@@ -75,12 +75,13 @@ fn a_second_project_with_the_same_package_adds_a_finding() {
     let home = home(&RECORDS);
     project(&home, "repo/web", &["parse@1.0.0"]);
     commit(&home);
-    home.ok(&["scan", "dir:repo", "-o", "json=report.json"]);
+    home.ok(&["scan", "dir:repo", "-o", "json=report.json", "-o", "spdx-json=old.spdx.json"]);
     project(&home, "repo/api", &["parse@1.0.0"]);
 
     for (target, baseline, code) in [
         ("dir:repo", "HEAD", 2),
         ("dir:repo", "report.json", 2),
+        ("dir:repo", "old.spdx.json", 2),
         ("dir:repo/api", "HEAD", 2),
         ("dir:repo/web", "HEAD", 0),
         ("repo/web/package-lock.json", "HEAD", 0),
@@ -322,5 +323,37 @@ fn a_policy_stops_only_new_findings_and_those_that_leave_an_excluded_path() {
         let scan = ["scan", "dir:new", "--policy", "policy.json", "--fail-on-policy"];
         assert_eq!(home.run(&scan).code, 2);
         assert_eq!(home.run(&[&scan[..], &["--baseline", "./old"]].concat()).code, code);
+    }
+}
+
+#[test]
+fn a_new_distribution_release_may_rename_a_package_but_not_raise_its_severity() {
+    let home = Home::new();
+    let release = |urgency| json!({"status": "open", "urgency": urgency, "repositories": {}});
+    let tracker = json!({
+        "same": {"CVE-2030-1": {"releases": {"bookworm": release("high"), "trixie": release("high")}}},
+        "rises": {"CVE-2030-2": {"releases": {"bookworm": release("low"), "trixie": release("high")}}},
+    });
+    put(&home.path("mirror"), "security-tracker.debian.org/tracker/data/json", tracker.to_string());
+    home.ok(&["db", "update", "--mirror", "mirror", "--offline"]);
+
+    for (source, code) in [("same", 0), ("rises", 2)] {
+        for (version, name) in [("12", "liba1"), ("13", "liba1t64")] {
+            let status = format!(
+                "Package: {name}\nStatus: install ok installed\nSource: {source}\nVersion: 1-1\n"
+            );
+            put(
+                &home.path(version),
+                "etc/os-release",
+                format!("ID=debian\nVERSION_ID={version}\n"),
+            );
+            put(&home.path(version), "var/lib/dpkg/status", status);
+        }
+        home.ok(&["scan", "dir:12", "--severity", "high", "-o", "json=report.json"]);
+
+        for baseline in ["./12", "report.json"] {
+            let run = home.run(&["scan", "dir:13", "--fail-on", "high", "--baseline", baseline]);
+            assert_eq!(run.code, code, "{source} {baseline}: {run:?}");
+        }
     }
 }

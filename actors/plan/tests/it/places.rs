@@ -139,7 +139,8 @@ fn a_step_names_the_parent_that_manages_its_version() {
     sbom.problems.push(kedge_artifact::java::managed_versions("/pom.xml", "a:parent:7", &managed));
     let feed = Feed::default().high("maven a:x", "CVE-2030-1", &["..2.0.0"]);
 
-    let description = Setup::default().plan(&sbom, &feed).steps.remove(0).description;
+    let step = Setup::default().plan(&sbom, &feed).steps.remove(0);
 
-    assert!(description.contains("a:parent:7 manages this version"), "{description}");
+    assert!(step.description.contains("a:parent:7 manages this version"), "{}", step.description);
+    assert!(step.instructions[0].label.starts_with("Only as a last resort"));
 }

@@ -7,9 +7,10 @@ use super::document::{Changes, ScanDocument};
 use super::gap_identity;
 use super::target::Content;
 use kedge_api::kedge::findings::{self as api, convert};
+use kedge_artifact::advisory::SeverityRank;
 use kedge_artifact::distro::Distro;
 use kedge_artifact::finding::{Finding, Matches, Suppressed};
-use kedge_artifact::package::{Package, PackageId};
+use kedge_artifact::package::{Package, PackageId, PackageKind};
 use kedge_artifact::problem::Problem;
 use kedge_artifact::sbom::Sbom;
 use kedge_catalogers::development::is_development_file_name;
@@ -20,15 +21,17 @@ use std::collections::{HashMap, HashSet};
 /// The rule of a suppressed finding that the baseline has too.
 pub(super) const RULE: &str = "baseline";
 
-/// Rules that suppress a finding wherever it is. A report that has such a finding has it in its backlog.
-const BACKLOG_RULES: [&str; 5] = [RULE, "accepted_risk", "ignored_state", "severity", "not_fixed"];
+/// Rules that hide a finding without showing that the package is not affected.
+const FILTER_RULES: [&str; 5] = [RULE, "accepted_risk", "ignored_state", "severity", "not_fixed"];
 
 /// A package without its version, and one ID of a vulnerability.
 type Key = (String, String);
 
 struct Occurrence {
+    name: String,
     version: String,
     path: String,
+    severity: SeverityRank,
     copies: usize,
 }
 
@@ -45,7 +48,7 @@ pub(super) struct Baseline {
     gap_count: usize,
     /// A policy with rules about paths may accept a finding only where it was.
     compares_paths: bool,
-    /// Only two directories have comparable numbers of copies.
+    /// Only two lists of projects have comparable numbers of copies.
     counts_copies: bool,
 }
 
@@ -60,7 +63,7 @@ fn release(kind: &str, name: &str, version: &str) -> String {
 
 /// Returns the number of projects that list a package. Installed and built copies do not count,
 /// because a fresh checkout lacks them.
-fn copies(package: &Package) -> usize {
+fn project_count(package: &Package) -> usize {
     let is_list = |path: &&str| {
         let role = evidence::find(path).map(|found| found.evidence.role);
         let is_named = matches!(role, Some(Role::LockFile(_) | Role::Manifest(..)));
@@ -74,7 +77,11 @@ fn copies(package: &Package) -> usize {
 
     let paths = package.locations.iter().map(|it| it.path.trim_start_matches('/')).filter(is_list);
     let directories = paths.map(|path| path.rsplit_once('/').map_or("", |(above, _)| above));
-    directories.collect::<HashSet<_>>().len().max(1)
+    directories.collect::<HashSet<_>>().len()
+}
+
+fn copies(package: &Package) -> usize {
+    project_count(package).max(1)
 }
 
 /// Lists the packages that a scan has checked, each once for every copy.
@@ -92,14 +99,21 @@ fn tally(lines: Vec<String>) -> HashMap<String, usize> {
     counts
 }
 
+/// Distributions rename binary packages between releases, but keep the source's name.
+fn subject(kind: &str, name: &str, searched_name: &str) -> String {
+    let is_os = PackageKind::ALL.iter().any(|known| known.is_os() && known.as_str() == kind);
+    identity(kind, if is_os { searched_name } else { name })
+}
+
 fn keys(finding: &api::Finding) -> HashSet<Key> {
-    let package = identity(&finding.package.kind, &finding.package.name);
+    let package = subject(&finding.package.kind, &finding.package.name, &finding.why.searched_name);
     let ids = finding.aliases.iter().chain(&finding.cves).chain([&finding.vulnerability]);
     ids.map(|id| (package.clone(), id.clone())).collect()
 }
 
 fn key(finding: &Finding, id: &str) -> Key {
-    (identity(finding.package_kind.as_str(), &finding.package_name), id.to_owned())
+    let kind = finding.package_kind.as_str();
+    (subject(kind, &finding.package_name, &finding.why.searched_name), id.to_owned())
 }
 
 /// Returns the findings that no waiver of the user suppresses.
@@ -119,21 +133,26 @@ impl Baseline {
     fn new(
         findings: Vec<api::Finding>,
         packages: &HashMap<String, usize>,
-        kind: &str,
+        has_projects: bool,
         query: &Query<'_>,
     ) -> Self {
-        let counts_copies =
-            kind == "directory" && query.content.kind == kind && !packages.is_empty();
+        let counts_copies = has_projects && query.content.kind != "image";
 
         let mut affected: HashMap<Key, Vec<_>> = HashMap::new();
         for finding in &findings {
             let api::FindingPackage { kind, name, version, path, .. } = &finding.package;
             let copies = packages.get(&release(kind, name, version)).filter(|_| counts_copies);
             let copies = copies.copied().unwrap_or(1);
+            let severity = SeverityRank::parse(&finding.severity).unwrap_or_default();
 
             for key in keys(finding) {
-                let occurrence =
-                    Occurrence { version: version.clone(), path: path.clone(), copies };
+                let occurrence = Occurrence {
+                    name: name.clone(),
+                    version: version.clone(),
+                    path: path.clone(),
+                    severity,
+                    copies,
+                };
                 affected.entry(key).or_default().push(occurrence);
             }
         }
@@ -153,22 +172,23 @@ impl Baseline {
     pub(super) fn of_target(content: &Content, matches: &Matches, query: &Query<'_>) -> Self {
         let findings = matches.findings.iter().map(convert::finding).collect();
         let packages = tally(inventory(&content.sbom, true));
+        let has_projects = content.sbom.packages.iter().any(|package| project_count(package) > 0);
 
         Self {
             gaps: gap_identity::all(content, matches),
             gap_count: gap_identity::own_gaps(content, matches).len(),
-            ..Self::new(findings, &packages, content.kind, query)
+            ..Self::new(findings, &packages, has_projects, query)
         }
     }
 
     pub(super) fn of_report(report: &ScanDocument, query: &Query<'_>) -> Self {
-        let (waived, ruled_out): (Vec<_>, Vec<_>) =
-            report.suppressed.iter().partition(|it| BACKLOG_RULES.contains(&it.rule.as_str()));
-        let findings = report.findings.iter().chain(waived.iter().map(|it| &it.finding));
+        let unchanged = report.suppressed.iter().filter(|it| it.rule == RULE);
+        let findings = report.findings.iter().chain(unchanged.map(|it| &it.finding));
+        let ruled_out = report.suppressed.iter().filter(|it| !FILTER_RULES.contains(&&*it.rule));
 
         let mut packages = tally(report.sbom.packages.clone().unwrap_or_default());
-        let baseline =
-            Self::new(findings.cloned().collect(), &packages, &report.target.kind, query);
+        let has_projects = report.target.kind == "directory" && !packages.is_empty();
+        let baseline = Self::new(findings.cloned().collect(), &packages, has_projects, query);
 
         // Another release of the distribution has other advisories for the same version.
         if report.target.distro != query.content.sbom.distro.as_ref().map(Distro::label) {
@@ -177,7 +197,7 @@ impl Baseline {
 
         Self {
             packages_of_report: packages,
-            ruled_out: ruled_out.iter().flat_map(|it| keys(&it.finding)).collect(),
+            ruled_out: ruled_out.flat_map(|it| keys(&it.finding)).collect(),
             gaps: report.sbom.gaps.clone(),
             gap_count: report.sbom.gaps.len(),
             ..baseline
@@ -209,21 +229,28 @@ impl Baseline {
     /// `count` is the number of copies of the finding's version, and `total` that of all versions.
     fn has(&self, finding: &Finding, count: usize, total: usize) -> bool {
         let keys = [&finding.vulnerability, finding.display_id()].map(|id| key(finding, id));
-        let version = &finding.package_version;
+        let (name, version) = (&finding.package_name, &finding.package_version);
 
-        if let Some(before) = keys.iter().find_map(|key| self.affected.get(key)) {
-            if self.compares_paths && before.iter().all(|it| it.path != finding.path) {
-                return false;
-            }
+        let release = release(finding.package_kind.as_str(), name, version);
+        let is_in_report =
+            self.packages_of_report.get(&release).is_some_and(|before| count <= *before)
+                && !keys.iter().any(|key| self.ruled_out.contains(key));
 
-            let total_before: usize = before.iter().map(|it| it.copies).sum();
-            return total <= total_before
-                || before.iter().any(|it| it.version == *version && count <= it.copies);
+        let Some(before) = keys.iter().find_map(|key| self.affected.get(key)) else {
+            return is_in_report;
+        };
+        if self.compares_paths && before.iter().all(|it| it.path != finding.path) {
+            return false;
         }
 
-        let release = release(finding.package_kind.as_str(), &finding.package_name, version);
-        self.packages_of_report.get(&release).is_some_and(|before| count <= *before)
-            && !keys.iter().any(|key| self.ruled_out.contains(key))
+        // Another release of a distribution may rate a vulnerability higher.
+        let is_as_severe = before.iter().any(|it| it.severity >= finding.severity);
+        let is_same =
+            |it: &Occurrence| it.name == *name && it.version == *version && count <= it.copies;
+        let is_as_frequent =
+            total <= before.iter().map(|it| it.copies).sum() || before.iter().any(is_same);
+
+        is_in_report || is_as_severe && is_as_frequent
     }
 
     /// Returns the baseline's findings that the target no longer has, neither open nor suppressed.
