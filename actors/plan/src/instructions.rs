@@ -188,7 +188,8 @@ fn usage(origin: &Origin) -> (bool, bool) {
 }
 
 fn yarn((old, new): Upgrade<'_>, origin: &Origin) -> Vec<StepInstruction> {
-    let (name, to) = (&old.name, &new.version);
+    let name = &old.name;
+    let to = &new.version;
 
     // Yarn's lock file does not show which workspace depends on a package, but a resolution covers all.
     let is_anywhere = origin.has_workspaces && origin.projects.is_empty();
@@ -222,7 +223,10 @@ fn yarn((old, new): Upgrade<'_>, origin: &Origin) -> Vec<StepInstruction> {
 }
 
 fn pnpm((old, new): Upgrade<'_>, origin: &Origin) -> Vec<StepInstruction> {
-    let (name, from, to) = (&old.name, &old.version, &new.version);
+    let name = &old.name;
+    let from = &old.version;
+    let to = &new.version;
+
     let (_, is_indirect) = usage(origin);
     if !is_indirect && !origin.has_other_series {
         return vec![instruction("pnpm", "sh", format!("pnpm update --recursive {name}@{to}"))];

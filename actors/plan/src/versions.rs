@@ -43,7 +43,9 @@ pub fn is_major_upgrade(kind: &str, from: &str, to: &str) -> bool {
 }
 
 fn distance(kind: PackageKind, from: &str, to: &str) -> &'static str {
-    let (from, to) = (major_minor(from), major_minor(to));
+    let from = major_minor(from);
+    let to = major_minor(to);
+
     // npm and Cargo treat each 0.x as incompatible with the others.
     let is_unstable = from[0] == 0 && matches!(kind, PackageKind::Npm | PackageKind::Rust);
     match (from[0] == to[0], from[1] == to[1]) {

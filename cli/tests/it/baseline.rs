@@ -285,10 +285,10 @@ fn a_revision_has_its_submodules_and_no_directory_replaces_it() {
 #[cfg(unix)]
 fn a_list_that_links_out_of_the_target_is_a_gap() {
     let home = home(&[]);
-    put(&home.path("repo"), "shared/requirements.txt", "left==1.0\n");
+    put(&home.path("repo"), "common/requirements.txt", "left==1.0\n");
     put(&home.path("repo"), "app/main.py", "");
     std::os::unix::fs::symlink(
-        "../shared/requirements.txt",
+        "../common/requirements.txt",
         home.path("repo/app/requirements.txt"),
     )
     .unwrap();

@@ -171,7 +171,9 @@ fn library(member: &[u8], content: &[u8]) -> Option<Package> {
 
 /// Returns the library in an OSGi wrapper: `org.apache.servicemix.bundles.spring-beans` 5.3.5_1.
 fn repackaged(libraries: &[Library], known: &[Package]) -> Option<Package> {
-    let ([library], [wrapper]) = (libraries, known) else { return None };
+    let [library] = libraries else { return None };
+    let [wrapper] = known else { return None };
+
     let (_, artifact) = artifact_of(wrapper).rsplit_once('.')?;
     let (version, _) = wrapper.version.split_once('_')?;
 
@@ -185,7 +187,9 @@ fn artifact_of(package: &Package) -> &str {
 
 /// Returns true for a fork or another edition of a library: `bcprov-ext-jdk15on`.
 fn is_fork(libraries: &[Library], known: &[Package]) -> bool {
-    let ([library], [archive]) = (libraries, known) else { return false };
+    let [library] = libraries else { return false };
+    let [archive] = known else { return false };
+
     library.names().any(|name| resembles(name.artifact, artifact_of(archive)))
 }
 

@@ -116,7 +116,8 @@ mod tests {
         let driver = Library::at("com/mysql/cj/jdbc").unwrap();
         let artifacts = ["", "8.0.30", "8.0.31", "9.1.0"].map(|it| driver.name(it).artifact);
 
-        let (old, new) = ("mysql-connector-java", "mysql-connector-j");
+        let old = "mysql-connector-java";
+        let new = "mysql-connector-j";
         assert_eq!(artifacts, [old, old, new, new]);
     }
 }

@@ -99,7 +99,8 @@ fn derby_release(bundle_version: &str) -> Option<String> {
     const FIX_PACK: u32 = 1_000_000;
 
     let mut parts = bundle_version.split('.');
-    let (major, minor) = (parts.next()?, parts.next()?);
+    let major = parts.next()?;
+    let minor = parts.next()?;
     let maintenance: u32 = parts.next()?.parse().ok()?;
 
     Some(format!("{major}.{minor}.{}.{}", maintenance / FIX_PACK, maintenance % FIX_PACK))

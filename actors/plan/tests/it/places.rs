@@ -102,7 +102,8 @@ fn yarn_pnpm_and_poetry_get_their_own_commands() {
         let packages = vec![npm("web", "/package.json"), npm("library", lock), npm("x", lock)];
         step("npm", packages, edges).instructions.remove(0).text
     };
-    let (direct, indirect) = (&[(0, 2)][..], &[(0, 1), (1, 2)][..]);
+    let direct = &[(0, 2)];
+    let indirect = &[(0, 1), (1, 2)];
 
     assert_eq!(command("/yarn.lock", direct), "yarn add x@1.0.1");
     assert_eq!(

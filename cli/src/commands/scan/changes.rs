@@ -229,7 +229,8 @@ impl Baseline {
     /// `count` is the number of copies of the finding's version, and `total` that of all versions.
     fn has(&self, finding: &Finding, count: usize, total: usize) -> bool {
         let keys = [&finding.vulnerability, finding.display_id()].map(|id| key(finding, id));
-        let (name, version) = (&finding.package_name, &finding.package_version);
+        let name = &finding.package_name;
+        let version = &finding.package_version;
 
         let release = release(finding.package_kind.as_str(), name, version);
         let is_in_report =
