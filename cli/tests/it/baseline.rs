@@ -357,3 +357,25 @@ fn a_new_distribution_release_may_rename_a_package_but_not_raise_its_severity() 
         }
     }
 }
+
+#[test]
+fn deleting_a_stale_lock_file_is_a_new_gap() {
+    let home = home(&RECORDS);
+    project(&home, "old", &["parse@1.0.0"]);
+    put(&home.path("old"), "package.json", UNLOCKED);
+    put(&home.path("new"), "package.json", UNLOCKED);
+
+    assert_eq!(gate(&home, "dir:old", &["--baseline", "./old"]).code, 0);
+    assert_eq!(gate(&home, "dir:new", &["--baseline", "./old"]).code, 1);
+}
+
+#[test]
+fn a_gate_on_secrets_does_not_call_missing_advisories_accepted() {
+    let home = Home::with_database();
+    project(&home, "app", &["parse@1.0.0"]);
+
+    let run = home.ok(&["scan", "dir:app", "--fail-on-secrets"]);
+
+    assert!(run.stdout.contains("advisory_data_missing"), "{run:?}");
+    assert!(!run.stderr.contains("accepted"), "{run:?}");
+}

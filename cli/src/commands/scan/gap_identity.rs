@@ -64,5 +64,6 @@ fn identity(gap: &Problem, files: &[FileEntry], builds: &[Digest]) -> Option<Str
     let build = BUILDS.iter().zip(builds).find(|(endings, _)| is_of_build(path, endings));
     let build = build.map(|(_, digest)| digest.hex()).unwrap_or_default();
 
-    Some(format!("{code} {package}{}{build}", files[index].sha256?.hex()))
+    // The message tells a stale lock file from a deleted one.
+    Some(format!("{code} {package}{}{build} {message}", files[index].sha256?.hex()))
 }

@@ -43,8 +43,7 @@ pub(super) fn apply(
     let findings = outcome.matches.findings.iter();
     let unrated = findings.filter(|it| it.severity == SeverityRank::Unknown).count();
     let mut line = format!("gate passed with {}", text::count(unrated, "unrated finding"));
-    if !outcome.gaps.all.is_empty() {
-        let count = outcome.gaps.each.len() + outcome.gaps.of_policy.len();
+    if let count @ 1.. = accepted_gap_count(args, outcome) {
         line += &format!(" and {}", text::count(count, "accepted gap"));
     }
     if args.fail_on.is_some() && unrated > 0 {
@@ -53,6 +52,16 @@ pub(super) fn apply(
 
     session.ui.note(&line);
     Ok(Exit::Ok)
+}
+
+/// A gap that does not concern the selected gates is not accepted.
+fn accepted_gap_count(args: &ScanArgs, outcome: &Outcome<'_>) -> usize {
+    let gaps = outcome.gaps.each.iter();
+    let of_scan =
+        gaps.filter(|gap| gap.excuse.is_some() || args.accepted.accepts(&gap.problem.code));
+    let of_policy = outcome.gaps.of_policy.iter().filter(|gap| args.accepted.accepts(&gap.code));
+
+    of_scan.count() + of_policy.count()
 }
 
 /// Returns the reason of each gate that fails.
