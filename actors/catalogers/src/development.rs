@@ -6,6 +6,7 @@
 //! dependency.
 
 use super::{CatalogResult, Need};
+use crate::declaration::requirement::Resolution;
 use kedge_artifact::package::{Package, PackageKind};
 use serde::{Deserialize, Serialize};
 use std::collections::{HashMap, HashSet};
@@ -57,6 +58,9 @@ pub struct Purpose {
     /// Patterns for the directories of the project's [workspace members](crate::workspace).
     #[serde(default)]
     pub workspaces: Vec<String>,
+    /// Set by lock files.
+    #[serde(default)]
+    pub resolution: Resolution,
 }
 
 fn has_all_edges(found: &CatalogResult) -> bool {

@@ -116,8 +116,13 @@ pub(crate) fn of_found(found: &CatalogResult) -> usize {
     let declared = found.declaration.as_deref().map_or(0, |declaration| {
         let names =
             declaration.required.iter().chain([&declaration.project]).map(|name| text(name));
+        let inheritable = declaration.inheritable.iter().map(|(_, requirement)| requirement);
+        let requirements = declaration.requirements.iter().chain(inheritable);
+        let texts = requirements.flat_map(|it| it.extras.iter().chain([&it.name, &it.range]));
+
         FOUND_BYTES
             + names.sum::<usize>()
+            + texts.chain(&declaration.overridden).map(|it| text(it)).sum::<usize>()
             + 2 * declaration.pinned.iter().map(of_package).sum::<usize>()
     });
     // The squash works on copies of the packages.

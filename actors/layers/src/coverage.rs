@@ -242,8 +242,10 @@ impl<'a> Squash<'a> {
                     }
                 }
                 Role::Manifest(kind, _) => {
-                    has_manifests |= item.declaration().is_some();
-                    cover.locks.add_project(kind, item.declaration().map_or("", |it| &it.project));
+                    if let Some(declaration) = item.declaration() {
+                        has_manifests = true;
+                        cover.locks.add_project(kind, item.root(), declaration);
+                    }
                 }
                 Role::AssemblyList if item.is_read => {
                     cover.assembly_lists.insert(item.root());
@@ -389,13 +391,13 @@ fn why_uncovered(
     declaration: Option<&Declaration>,
     cover: &Cover<'_>,
 ) -> String {
-    if !cover.read_locks.contains(&(project.kind, project.root)) {
+    let stale = declaration.and_then(|it| cover.locks.first_stale(project, it));
+    if stale.is_none() && !cover.read_locks.contains(&(project.kind, project.root)) {
         let cause = "no lock file lists the dependencies of this manifest, so only dependencies \
                      with exact versions were checked";
         return cause.to_owned();
     }
 
-    let stale = declaration.and_then(|it| cover.locks.first_stale(project, it));
     let example = stale.map(|name| format!(" ({name})")).unwrap_or_default();
     format!(
         "the lock file is out of date{example}, so new dependencies were checked only if they have \

@@ -5,6 +5,7 @@ use crate::merged::Sighting;
 use kedge_artifact::package::{Package, PackageKind};
 use kedge_catalogers::CatalogResult;
 use kedge_catalogers::declaration::Declaration;
+use kedge_catalogers::declaration::requirement::{Requirement, Resolution};
 use kedge_catalogers::evidence::{self, LockPlace, Role};
 use std::collections::{BTreeMap, HashMap, HashSet};
 
@@ -24,6 +25,12 @@ pub(crate) struct Locks {
     projects: HashSet<(PackageKind, String)>,
     /// Names that a lock file accounts for without a package, by kind and directory.
     names: HashSet<(PackageKind, String, String)>,
+    /// Packages whose version a project forces, by kind, directory and normalized name.
+    overridden: HashSet<(PackageKind, String, String)>,
+    /// The dependencies that workspaces define for their members, by kind, directory and name.
+    inheritable: HashMap<(PackageKind, String, String), Requirement>,
+    /// What the lock files of each directory cover.
+    resolutions: HashMap<(PackageKind, String), Vec<Resolution>>,
 }
 
 struct Listed {
@@ -35,8 +42,8 @@ struct Listed {
 impl Listed {
     /// Returns true if this is the runtime dependency that a manifest asks for.
     fn serves(&self, kind: PackageKind, pin: Option<&str>) -> bool {
-        // NuGet's version is a minimum, and npm and Gradle projects often override theirs.
-        let is_binding = !matches!(kind, PackageKind::Nuget | PackageKind::Npm | PackageKind::Java);
+        // npm and Gradle projects often override their versions.
+        let is_binding = !matches!(kind, PackageKind::Npm | PackageKind::Java);
         let pin = pin.filter(|_| is_binding && self.listing == Listing::LockFile);
 
         !self.is_development && pin.is_none_or(|pin| is_same_release(pin, &self.version))
@@ -98,18 +105,24 @@ fn is_same_version(a: &str, b: &str) -> bool {
 
 /// Compares only the release numbers: lock files add a platform or spell a suffix in their own way.
 fn is_same_release(a: &str, b: &str) -> bool {
-    let [a, b] = [a, b].map(|version| {
-        let mut parts =
-            version.trim_start_matches('v').split(|c: char| !c.is_ascii_digit() && c != '.');
-        let release = parts.next().unwrap_or_default();
-        release.split('.').map_while(|part| part.parse().ok()).collect::<Vec<u64>>()
-    });
-    let number = |all: &[u64], at: usize| all.get(at).copied().unwrap_or(0);
+    let a = release(a);
+    let b = release(b);
 
     // A branch or a commit cannot be compared.
-    a.is_empty()
-        || b.is_empty()
-        || (0..a.len().max(b.len())).all(|at| number(&a, at) == number(&b, at))
+    a.is_empty() || b.is_empty() || a == b
+}
+
+/// Returns the leading numbers of a version, without trailing zeros.
+fn release(version: &str) -> Vec<u64> {
+    let mut parts =
+        version.trim_start_matches('v').split(|c: char| !c.is_ascii_digit() && c != '.');
+    let numbers = parts.next().unwrap_or_default().split('.');
+    let mut numbers: Vec<u64> = numbers.map_while(|part| part.parse().ok()).collect();
+
+    while numbers.len() > 1 && numbers.last() == Some(&0) {
+        numbers.pop();
+    }
+    numbers
 }
 
 impl Locks {
@@ -143,20 +156,33 @@ impl Locks {
         *self.locked.entry((kind, root.to_owned())).or_insert(true) &= is_complete;
     }
 
-    /// Records a lock file's aliases, and its direct dependencies, which include local ones and those
-    /// for other platforms.
+    /// Records a lock file's aliases, its resolution, and its direct dependencies, which include local
+    /// ones and those for other platforms.
     pub(crate) fn add_names(&mut self, kind: PackageKind, root: &str, lock: &CatalogResult) {
         let direct = lock.purpose.iter().flat_map(|it| &it.asked).flat_map(|it| &it.any_of);
         let names = direct.chain(lock.provides.iter().map(|provided| &provided.name));
         self.names.extend(names.map(|name| (kind, root.to_owned(), normalized(name))));
+
+        let resolution = lock.purpose.as_ref().map(|it| it.resolution.clone()).unwrap_or_default();
+        self.add_overrides(kind, root, &resolution.overridden);
+        self.resolutions.entry((kind, root.to_owned())).or_default().push(resolution);
+    }
+
+    fn add_overrides(&mut self, kind: PackageKind, root: &str, names: &[String]) {
+        self.overridden.extend(names.iter().map(|name| (kind, root.to_owned(), normalized(name))));
     }
 
     pub(crate) fn add_lock_of_tree(&mut self, kind: PackageKind, root: &str) {
         self.locked_trees.insert((kind, root.to_owned()));
     }
 
-    pub(crate) fn add_project(&mut self, kind: PackageKind, name: &str) {
-        self.projects.insert((kind, normalized(name)));
+    pub(crate) fn add_project(&mut self, kind: PackageKind, root: &str, declaration: &Declaration) {
+        self.projects.insert((kind, normalized(&declaration.project)));
+        self.add_overrides(kind, root, &declaration.overridden);
+
+        for (name, requirement) in &declaration.inheritable {
+            self.inheritable.insert((kind, root.to_owned(), name.clone()), requirement.clone());
+        }
     }
 
     /// Returns true if the project in `root` itself locks or installs the package.
@@ -201,9 +227,7 @@ impl Locks {
         let lock = |directory: &str| self.locked.get(&(kind, directory.to_owned()));
         let is_locked_above = upward(root).any(|at| lock(at).is_some());
 
-        // An incomplete lock file has its own gap.
-        let is_compared =
-            kind != PackageKind::Npm && place == LockPlace::Beside && lock(root) == Some(&true);
+        let is_compared = place == LockPlace::Beside;
         if is_compared && declaration.is_some_and(|it| self.first_stale(project, it).is_some()) {
             return false;
         }
@@ -235,9 +259,79 @@ impl Locks {
         }
     }
 
+    /// Returns a dependency for which the project's lock file is out of date.
+    pub(crate) fn first_stale<'d>(
+        &'d self,
+        project: &Project<'_>,
+        declaration: &'d Declaration,
+    ) -> Option<&'d String> {
+        let directory = self.lock_directory(project, declaration)?;
+        let unmet = |requirement| self.unmet(project.kind, directory, requirement);
+
+        let missing =
+            self.first_missing(project, declaration).filter(|_| directory == project.root);
+        missing.or_else(|| declaration.requirements.iter().find_map(unmet))
+    }
+
+    /// Returns the directory of the project's own lock file, or of that of its workspace. An
+    /// incomplete lock file is not compared, because it has its own gap.
+    fn lock_directory<'p>(
+        &self,
+        project: &Project<'p>,
+        declaration: &Declaration,
+    ) -> Option<&'p str> {
+        let kind = project.kind;
+        let lock = |at: &'p str| Some((at, *self.locked.get(&(kind, at.to_owned()))?));
+        let (directory, is_complete) = upward(project.root).find_map(lock)?;
+
+        let key = (kind, directory.to_owned(), normalized(&declaration.project));
+        let is_listed = self.names.contains(&key) || self.packages.contains_key(&key);
+        let is_member = project.is_member && (is_listed || kind == PackageKind::Npm);
+
+        (is_complete && (directory == project.root || is_member)).then_some(directory)
+    }
+
+    /// Returns the package or extra that the lock file in `directory` lacks for a requirement.
+    fn unmet<'r>(
+        &'r self,
+        kind: PackageKind,
+        directory: &str,
+        requirement: &'r Requirement,
+    ) -> Option<&'r String> {
+        let inherited =
+            self.inheritable.get(&(kind, directory.to_owned(), requirement.name.clone()));
+        let is_inherited = requirement.is_inherited;
+        let requirement = if is_inherited { inherited? } else { requirement };
+
+        let resolutions = self.resolutions.get(&(kind, directory.to_owned()))?;
+        let is_universal =
+            kind != PackageKind::Python || resolutions.iter().any(|it| it.is_universal);
+
+        let key = (kind, directory.to_owned(), normalized(&requirement.name));
+        let is_exempt = requirement.is_optional && !is_universal
+            || self.overridden.contains(&key)
+            || self.projects.contains(&(kind, key.2.clone()));
+        if is_exempt {
+            return None;
+        }
+
+        let listed = self.packages.get(&key).into_iter().flatten();
+        let mut locked = listed.filter(|it| it.listing == Listing::LockFile).peekable();
+        let is_met = match locked.peek() {
+            Some(_) => locked.any(|it| requirement.allows(kind, &it.version)),
+            // The names of ordinary dependencies are compared with installed packages too.
+            None => self.names.contains(&key) || !requirement.is_optional && !is_inherited,
+        };
+        if !is_met {
+            return Some(&requirement.name);
+        }
+
+        requirement.extras.iter().find(|extra| resolutions.iter().all(|it| it.extras.lacks(extra)))
+    }
+
     /// Returns a dependency that the lock file beside the manifest lacks, has in another version than
     /// the manifest pins, or has only for development.
-    pub(crate) fn first_stale<'d>(
+    fn first_missing<'d>(
         &self,
         project: &Project<'_>,
         declaration: &'d Declaration,
@@ -245,6 +339,12 @@ impl Locks {
         // Gradle refuses to build with a stale lock file, and does not lock unused constraints.
         if project.kind == PackageKind::Java {
             return None;
+        }
+
+        if project.kind == PackageKind::Npm {
+            let is_local = |name: &str| self.projects.contains(&(project.kind, normalized(name)));
+            let mut names = declaration.required.iter();
+            return names.find(|name| !is_local(name) && !self.provides(project, name, None));
         }
 
         let pins = declaration.pinned.iter().filter(|it| !it.development);
@@ -258,10 +358,7 @@ impl Locks {
 
     fn is_stale(&self, project: &Project<'_>, name: &str, pin: Option<&str>) -> bool {
         let key = (project.kind, project.root.to_owned(), normalized(name));
-        let is_nuget = project.kind == PackageKind::Nuget;
-
-        // A .NET framework can provide a package, so only a pinned one is certain to be listed.
-        if is_nuget && pin.is_none() || self.projects.contains(&(project.kind, key.2.clone())) {
+        if self.projects.contains(&(project.kind, key.2.clone())) {
             return false;
         }
 

@@ -4,8 +4,8 @@ use crate::merged::Sighting;
 use crate::stack::{Stack, VisibleEntry};
 use kedge_artifact::package::{Package, PackageDetails};
 use kedge_artifact::problem::Problem;
-use kedge_catalogers::java::VERSION_UNKNOWN;
 use kedge_catalogers::java::repository::{self, RepositoryEntry};
+use kedge_catalogers::java::{NAME_NOT_CONFIRMED, VERSION_UNKNOWN};
 use std::collections::HashMap;
 
 /// The repository coordinates of an image's archives, by resolved path.
@@ -43,6 +43,10 @@ impl Repositories {
         problems: &mut Vec<Problem>,
     ) -> Vec<(Package, &'s VisibleEntry<'a>)> {
         let mut found = Vec::new();
+        // The path in a repository confirms the name.
+        let is_listed = |it: &Problem| self.0.contains_key(it.place.trim_start_matches('/'));
+        problems.retain(|problem| problem.message != NAME_NOT_CONFIRMED || !is_listed(problem));
+
         problems.retain(|problem| {
             let path = problem.place.trim_start_matches('/');
             let places = self.0.get(path).filter(|_| problem.code == VERSION_UNKNOWN);

@@ -66,14 +66,21 @@ impl DistroData {
     }
 
     /// Returns true if there is no evidence that the distribution's advisories cover the package:
-    /// it names another builder, and no advisory has its name.
-    pub(crate) fn is_untracked(&self, package: &Package, source: &dyn AdvisorySource) -> bool {
+    /// it names another builder or none, and no advisory has its name. `has_builders` is true if
+    /// the SBOM records builders at all.
+    pub(crate) fn is_untracked(
+        &self,
+        package: &Package,
+        has_builders: bool,
+        source: &dyn AdvisorySource,
+    ) -> bool {
         let is_listed = |(scope, _): (&Scope, Role)| {
             let names = [package.name.as_str(), source_name(package)];
             names.iter().any(|name| source.rows(scope, name).is_ok_and(|rows| !rows.is_empty()))
         };
-        let is_unlisted =
-            || vendor::has_other_builder(package) && !self.scopes(package).any(is_listed);
+        let is_anonymous = has_builders && !vendor::names_builder(package);
+        let is_foreign = is_anonymous || vendor::has_other_builder(package);
+        let is_unlisted = || is_foreign && !self.scopes(package).any(is_listed);
 
         package.kind == self.kind
             && self.fetched.is_some()

@@ -7,6 +7,7 @@ use kedge_artifact::package::{Family, Package, PackageId};
 use kedge_artifact::sbom::Sbom;
 
 use crate::distro::DistroData;
+use crate::vendor::names_builder;
 
 /// The package that installed another package's files.
 #[derive(Debug, Clone, Copy)]
@@ -42,10 +43,13 @@ impl<'a> Owners<'a> {
         distro: Option<&DistroData>,
         source: &dyn AdvisorySource,
     ) -> Self {
+        let has_builders = sbom.packages.iter().any(|it| it.kind.is_os() && names_builder(it));
         let role = |package: &Package| match distro {
             _ if !package.kind.is_os() => OwnerRole::Installer,
             Some(distro) if distro.is_vendor_build(package) => OwnerRole::Vendor,
-            Some(distro) if distro.is_untracked(package, source) => OwnerRole::Installer,
+            Some(distro) if distro.is_untracked(package, has_builders, source) => {
+                OwnerRole::Installer
+            }
             Some(_) | None => OwnerRole::Distribution,
         };
 

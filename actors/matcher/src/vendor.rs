@@ -116,6 +116,13 @@ pub(crate) fn has_other_builder(package: &Package) -> bool {
         && !is_stable_update(&package.version)
 }
 
+/// Returns true if an OS package has a maintainer or a vendor. Some SBOM formats record neither.
+pub(crate) fn names_builder(package: &Package) -> bool {
+    let has_vendor =
+        matches!(&package.details, PackageDetails::Rpm { vendor, .. } if !vendor.is_empty());
+    has_vendor || !maintainer(package).is_empty()
+}
+
 /// Returns true for a version that Debian's release or security team assigned: `1.0-1+deb12u2`.
 fn is_stable_update(version: &str) -> bool {
     let mut after_marks = version.split("deb").skip(1);

@@ -1,12 +1,16 @@
 //! Declarations: the direct dependencies in a project's manifest. A declaration is used only if no
 //! lock file covers the manifest.
 //!
-//! `jvm` parses Gradle and sbt build files, `python` parses Python manifests, and this module
-//! handles the rest.
+//! `jvm` parses Gradle and sbt build files, `python` parses Python manifests, `ruby` parses a
+//! Gemfile, and this module handles the rest. `requirement` has the types that are compared with a
+//! lock file.
 
 mod jvm;
 pub(crate) mod python;
+pub mod requirement;
+mod ruby;
 
+use self::requirement::Requirement;
 use crate::listing::{self, ListedPackage, json};
 use crate::places::file_name;
 use crate::{CatalogerInput, blank, text};
@@ -31,6 +35,12 @@ pub struct Declaration {
     /// True if some dependencies are needed only for certain platforms, features or subprojects.
     pub has_conditional: bool,
     pub has_development: bool,
+    /// The runtime dependencies that are compared with a lock file.
+    pub requirements: Vec<Requirement>,
+    /// The dependencies that the members of this workspace can inherit, by the name that they use.
+    pub inheritable: Vec<(String, Requirement)>,
+    /// Packages whose version the project forces.
+    pub overridden: Vec<String>,
 }
 
 /// When a dependency is needed.
@@ -69,6 +79,14 @@ impl Declaration {
         }
         let development = usage == Usage::Development;
         self.pinned.extend(pinned.map(|package| Package { development, ..package }));
+    }
+
+    /// Adds what a lock file must have. Development dependencies are not compared.
+    pub(crate) fn require(&mut self, requirement: Requirement, usage: Usage) {
+        if usage != Usage::Development && self.requirements.len() < DEPENDENCIES_MAX {
+            let is_optional = usage == Usage::Conditional;
+            self.requirements.push(Requirement { is_optional, ..requirement });
+        }
     }
 
     /// Converts to the value of [`CatalogResult::declaration`](crate::CatalogResult::declaration).
@@ -112,7 +130,7 @@ pub(crate) fn of(
         "pyproject.toml" => toml(python::pyproject),
         "Pipfile" => toml(python::pipfile),
         "composer.json" => composer(&text),
-        "Gemfile" | "gems.rb" => gemfile(&text, direct),
+        "Gemfile" | "gems.rb" => ruby::gemfile(&text, direct),
         "mix.exs" => mix(&text, direct),
         "build.sbt" => jvm::sbt(&text),
         _ if name.ends_with(".gradle") || name.ends_with(".gradle.kts") => jvm::gradle(&text),
@@ -160,24 +178,41 @@ fn cargo(manifest: &Table) -> Declaration {
         ] {
             let dependencies = table(holder, &[list]).into_iter().flatten();
             for (name, dependency) in dependencies.filter(|(_, it)| it.get("path").is_none()) {
-                let name = dependency.get("package").and_then(Value::as_str).unwrap_or(name);
+                let requirement = cargo_requirement(name, dependency);
+                let name = &requirement.name;
                 let version = version_of(dependency).and_then(|it| it.trim().strip_prefix('='));
                 let version = version.map(str::trim).filter(|version| is_exact(version, 3));
                 let pinned =
                     version.and_then(|it| blank::with_purl(PackageKind::Rust, name, it, &[]));
                 // An inherited dependency is treated as conditional: the workspace may rename the
                 // crate, and the workspace's lock file lists the crate in any case.
-                let is_inherited = dependency.get("workspace").is_some();
-                let is_conditional = is_inherited && usage == Usage::Required;
+                let is_conditional = requirement.is_inherited && usage == Usage::Required;
                 declaration.add(
                     name,
                     if is_conditional { Usage::Conditional } else { usage },
                     pinned,
                 );
+                declaration.require(requirement, usage);
             }
         }
     }
+
+    let shared = table(manifest, &["workspace", "dependencies"]).into_iter().flatten();
+    let shared = shared.filter(|(_, it)| it.get("path").is_none()).take(DEPENDENCIES_MAX);
+    let shared = shared.map(|(name, it)| (text::cut(name), cargo_requirement(name, it)));
+    declaration.inheritable = shared.collect();
     declaration
+}
+
+fn cargo_requirement(name: &str, dependency: &Value) -> Requirement {
+    let name = dependency.get("package").and_then(Value::as_str).unwrap_or(name);
+    let is_inherited = dependency.get("workspace").is_some();
+
+    let range = version_of(dependency).unwrap_or_default().trim();
+    let is_caret = range.starts_with(|c: char| c.is_ascii_digit()) && !range.contains('*');
+    let range = if is_caret { format!("^{range}") } else { range.to_owned() };
+
+    Requirement { is_inherited, ..Requirement::new(name, &range) }
 }
 
 fn composer(text: &str) -> Declaration {
@@ -195,7 +230,12 @@ fn composer(text: &str) -> Declaration {
                 continue;
             }
 
-            let version = version.as_str().unwrap_or_default().trim_start_matches(['=', 'v']);
+            let range = version.as_str().unwrap_or_default();
+            // A stability flag, an alias or a branch changes what the numbers mean.
+            let is_plain = ["@", " as ", "dev"].iter().all(|mark| !range.contains(mark));
+            declaration.require(Requirement::new(name, if is_plain { range } else { "" }), usage);
+
+            let version = range.trim_start_matches(['=', 'v']);
             let kind = PackageKind::Composer;
             let listed = ListedPackage { kind, namespace, bare, name, version, qualifiers: &[] };
             declaration.add(name, usage, listed.package().filter(|_| is_exact(version, 2)));
@@ -206,43 +246,6 @@ fn composer(text: &str) -> Declaration {
 
 fn usage_of(direct: &crate::development::DirectDependency) -> Usage {
     if direct.development { Usage::Development } else { Usage::Required }
-}
-
-/// `gem "rails", "7.0.4"` and `"= 7.0.4"` are exact.
-fn gemfile(text: &str, direct: &[crate::development::DirectDependency]) -> Declaration {
-    let lines = text.lines().map(str::trim);
-    let is_partial =
-        lines.clone().any(|line| line.starts_with("gemspec") || line.starts_with("eval"));
-    let mut declaration = Declaration { is_partial, ..Declaration::default() };
-    let gems = lines.filter(|line| line.starts_with("gem ") || line.starts_with("gem("));
-    let versions: std::collections::HashMap<&str, &str> = gems
-        .filter_map(|line| match line.split(['"', '\'']).collect::<Vec<_>>()[..] {
-            [_, name, comma, version, ..] if comma.trim() == "," => Some((name, version)),
-            _ => None,
-        })
-        .collect();
-
-    // Ruby decides whether a gem in a block or with a condition is installed.
-    let is_plain = |line: &&str| {
-        line.starts_with("gem") && !line.contains(" if ") && !line.contains(" unless ")
-    };
-    let plain_lines = text.lines().take_while(|line| !line.starts_with("=begin")).filter(is_plain);
-    let certain: std::collections::HashSet<&str> =
-        plain_lines.filter_map(|line| line.split(['"', '\'']).nth(1)).collect();
-
-    for gem in direct {
-        let name = gem.any_of[0].as_str();
-        let version = versions.get(name).map(|version| version.trim_start_matches(['=', ' ']));
-        let version = version.filter(|version| is_exact(version, 1));
-        let pinned = version.and_then(|it| blank::with_purl(PackageKind::Gem, name, it, &[]));
-        let is_conditional = !gem.development && !certain.contains(name);
-        declaration.add(
-            name,
-            if is_conditional { Usage::Conditional } else { usage_of(gem) },
-            pinned,
-        );
-    }
-    declaration
 }
 
 /// Uses only the tuples that have a version or a Git source, because other tuples in `mix.exs` also
@@ -256,7 +259,10 @@ fn mix(text: &str, direct: &[crate::development::DirectDependency]) -> Declarati
         let name = dependency.any_of[0].as_str();
         let Some(source) = sources.get(name) else { continue };
         if let Some(rest) = source.strip_prefix('"') {
-            let version = rest.split('"').next().unwrap_or_default().trim_start_matches(['=', ' ']);
+            let range = rest.split('"').next().unwrap_or_default();
+            declaration.require(Requirement::new(name, range), usage_of(dependency));
+
+            let version = range.trim_start_matches(['=', ' ']);
             let pinned = blank::with_purl(PackageKind::Hex, name, version, &[]);
             declaration.add(name, usage_of(dependency), pinned.filter(|_| is_exact(version, 3)));
         } else if source.starts_with("git") && !dependency.development {

@@ -1,9 +1,10 @@
 //! Python manifests: `pyproject.toml` (PEP 621, PEP 735, Poetry), `Pipfile` and `requirements.in`.
 
+use super::requirement::{Requirement, with_extra};
 use super::{Declaration, Usage, is_exact, table, version_of};
 use crate::development::is_development_file_name;
 use crate::python::{listed, pinned_requirement, requirement_name};
-use std::collections::HashSet;
+use kedge_artifact::package::PackageKind;
 use toml::{Table, Value};
 
 /// Adds a PEP 508 requirement.
@@ -29,16 +30,19 @@ fn add_table(declaration: &mut Declaration, dependencies: Option<&Table>, usage:
         let Some(name) = requirement_name(name).filter(|it| it != "python" && !is_local) else {
             continue;
         };
-        let conditions = ["optional", "markers", "platform", "python", "sys_platform"];
-        let is_conditional = conditions.iter().any(|key| dependency.get(key).is_some());
         let version = version_of(dependency).map(|it| it.trim_start_matches(['=', ' ']));
         let version = version.filter(|version| is_exact(version, 1));
         let usage = match usage {
-            Usage::Required if is_conditional => Usage::Conditional,
+            Usage::Required if is_conditional(dependency) => Usage::Conditional,
             Usage::Required | Usage::Conditional | Usage::Development => usage,
         };
         declaration.add(&name, usage, version.and_then(|version| listed(&name, version, &[])));
     }
+}
+
+fn is_conditional(dependency: &Value) -> bool {
+    let conditions = ["optional", "markers", "platform", "python", "sys_platform"];
+    conditions.iter().any(|key| dependency.get(key).is_some())
 }
 
 pub(super) fn pyproject(manifest: &Table) -> Declaration {
@@ -66,15 +70,127 @@ pub(super) fn pyproject(manifest: &Table) -> Declaration {
         add_table(&mut declaration, dependencies, usage_of_group(name));
     }
 
+    require_of_project(&mut declaration, manifest);
+
     let overridden = overridden(manifest);
     declaration
         .pinned
         .retain(|it| requirement_name(&it.name).is_none_or(|name| !overridden.contains(&name)));
+    declaration.overridden = overridden;
     declaration
 }
 
+/// Adds the requirements of a project and of its extras.
+fn require_of_project(declaration: &mut Declaration, manifest: &Table) {
+    let project = table(manifest, &["project"]);
+    let of_poetry = table(manifest, &["tool", "poetry", "dependencies"]);
+
+    let supported = [(project, "requires-python"), (of_poetry, "python")];
+    let supported = supported.into_iter().find_map(|(table, key)| table?.get(key)?.as_str());
+    let has_environments =
+        table(manifest, &["tool", "uv"]).is_some_and(|it| it.contains_key("environments"));
+    let targets = Targets { oldest_python: supported.and_then(lower_bound), has_environments };
+
+    let mut lists = vec![(project.and_then(|it| it.get("dependencies")), Usage::Required)];
+    let extras = table(manifest, &["project", "optional-dependencies"]).into_iter().flatten();
+    lists.extend(extras.map(|(name, list)| (Some(list), usage_of_group(name))));
+
+    for (list, usage) in lists {
+        for text in list.and_then(Value::as_array).into_iter().flatten().filter_map(Value::as_str) {
+            let (text, marker) = text.split_once(';').unwrap_or((text, ""));
+            let Some(requirement) = parse(text).filter(|_| targets.may_need(marker)) else {
+                continue;
+            };
+
+            let is_conditional = usage == Usage::Required && !marker.is_empty();
+            declaration
+                .require(requirement, if is_conditional { Usage::Conditional } else { usage });
+        }
+    }
+
+    require_table(declaration, of_poetry, &targets);
+}
+
+/// Adds the requirements in a table of Poetry or Pipenv.
+fn require_table(
+    declaration: &mut Declaration,
+    dependencies: Option<&Table>,
+    targets: &Targets<'_>,
+) {
+    for (name, dependency) in dependencies.into_iter().flatten() {
+        let text = |key: &str| dependency.get(key).and_then(Value::as_str).unwrap_or_default();
+        let is_locked = name != "python"
+            && !dependency.is_array()
+            && dependency.get("path").is_none()
+            && targets.may_need(text("markers"))
+            && targets.includes_python(text("python"));
+        if !is_locked {
+            continue;
+        }
+
+        let extras = dependency.get("extras").and_then(Value::as_array).into_iter().flatten();
+        let extras =
+            extras.filter_map(Value::as_str).map(|extra| with_extra(name, extra)).collect();
+        let range = version_of(dependency).unwrap_or_default();
+
+        let usage = if is_conditional(dependency) { Usage::Conditional } else { Usage::Required };
+        declaration.require(Requirement { extras, ..Requirement::new(name, range) }, usage);
+    }
+}
+
+/// Parses a PEP 508 requirement without its marker: `requests[socks] >=2.28`.
+fn parse(text: &str) -> Option<Requirement> {
+    let name = requirement_name(text)?;
+    let is_name = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);
+    let rest = text.trim_start().trim_start_matches(is_name).trim_start();
+
+    let (extras, range) =
+        rest.strip_prefix('[').and_then(|it| it.split_once(']')).unwrap_or(("", rest));
+    let extras = extras.split(',').filter(|extra| !extra.trim().is_empty());
+    let extras = extras.map(|extra| with_extra(&name, extra)).collect();
+
+    // `@` starts an address.
+    let range = if range.contains('@') { "" } else { range.trim_matches(['(', ')', ' ']) };
+    Some(Requirement { extras, ..Requirement::new(&name, range) })
+}
+
+/// The environments that a project's lock file covers.
+#[derive(Default)]
+struct Targets<'a> {
+    oldest_python: Option<&'a str>,
+    /// True if the project excludes some platforms.
+    has_environments: bool,
+}
+
+impl Targets<'_> {
+    /// Returns true if the marker certainly holds in one of the environments.
+    fn may_need(&self, marker: &str) -> bool {
+        let comparisons = marker.split("_version").skip(1);
+        let mut ranges = comparisons.map(|it| it.split(['"', '\'']).take(2).collect::<String>());
+
+        marker.trim().is_empty()
+            || !self.has_environments && ranges.all(|range| self.includes_python(&range))
+    }
+
+    /// Returns true if the range has the oldest supported Python, or no upper bound.
+    fn includes_python(&self, range: &str) -> bool {
+        let range = range.trim();
+        let is_open = range.is_empty() || range.starts_with('>') && !range.contains('<');
+        let has = |oldest| Requirement::new("python", range).allows(PackageKind::Python, oldest);
+
+        is_open
+            || range.starts_with(['<', '=', '!', '^', '~']) && self.oldest_python.is_some_and(has)
+    }
+}
+
+/// Returns `3.9` for `>=3.9,<4` or `^3.9`.
+fn lower_bound(range: &str) -> Option<&str> {
+    let clause = range.split(',').map(str::trim).find(|it| !it.starts_with(['<', '!']))?;
+    Some(clause.trim_start_matches(['>', '=', '^', '~', ' ']).trim_end_matches(".*"))
+}
+
 /// Returns the packages for which uv or PDM installs another version than the project pins.
-fn overridden(manifest: &Table) -> HashSet<String> {
+fn overridden(manifest: &Table) -> Vec<String> {
     let of_uv = table(manifest, &["tool", "uv"]).and_then(|it| it.get("override-dependencies"));
     let of_uv = of_uv.and_then(Value::as_array).into_iter().flatten().filter_map(Value::as_str);
     let of_pdm = table(manifest, &["tool", "pdm", "resolution", "overrides"]).into_iter().flatten();
@@ -91,6 +207,7 @@ pub(super) fn pipfile(manifest: &Table) -> Declaration {
     let mut declaration = Declaration::default();
     add_table(&mut declaration, table(manifest, &["packages"]), Usage::Required);
     add_table(&mut declaration, table(manifest, &["dev-packages"]), Usage::Development);
+    require_table(&mut declaration, table(manifest, &["packages"]), &Targets::default());
     declaration
 }
 

@@ -8,7 +8,8 @@
 //! versions are counted as not exact.
 
 use super::listed;
-use crate::declaration::Declaration;
+use crate::declaration::requirement::Requirement;
+use crate::declaration::{Declaration, Usage};
 use crate::listing::xml::{self, Element};
 use crate::listing::{self, Listing, json, limits::TEXT_BYTES_MAX};
 use crate::places::file_name;
@@ -200,6 +201,7 @@ impl<'a> Tree<'a> {
 
     fn catalog<'s>(&'s self, path: &str, document: &'s Document<'s>) -> CatalogResult {
         let mut lock = Listing::of(path);
+        let mut declaration = Declaration::default();
         for item in &document.items {
             let key = item.name.to_ascii_lowercase();
             // Names are case-insensitive. Use the spelling of the central version list.
@@ -222,15 +224,19 @@ impl<'a> Tree<'a> {
                 Use::Reference => document.is_of_tests,
                 Use::Tool => true,
             };
+            if item.usage == Use::Reference && !development {
+                // NuGet's version is a minimum.
+                let range = format!(">={}", package.version);
+                declaration.require(Requirement::new(&package.name, &range), Usage::Conditional);
+            }
             lock.put(Package { development, ..package });
         }
         // The references are only the direct dependencies.
-        let is_partial = !document.is_of_tests
+        declaration.is_partial = !document.is_of_tests
             && self
                 .above(document)
                 .flat_map(|it| &it.items)
                 .any(|item| item.usage == Use::Reference);
-        let declaration = Declaration { is_partial, ..Declaration::default() };
         CatalogResult { declaration: declaration.into_field(), ..lock.finish() }
     }
 

@@ -58,6 +58,8 @@ pub(super) struct Manifest {
     pub(super) implementation_title: String,
     /// `Bundle-SymbolicName`, with its directives.
     pub(super) symbolic_name: String,
+    /// `Automatic-Module-Name`.
+    pub(super) module_name: String,
     /// `Weave-Classes`: the classes that a module of a monitoring agent instruments.
     pub(super) woven_classes: String,
     pub(super) main_class: String,
@@ -117,6 +119,7 @@ impl Manifest {
             ("Implementation-Vendor-Id", &mut self.vendor_id),
             ("Implementation-Title", &mut self.implementation_title),
             ("Bundle-SymbolicName", &mut self.symbolic_name),
+            ("Automatic-Module-Name", &mut self.module_name),
             ("Weave-Classes", &mut self.woven_classes),
             ("Main-Class", &mut self.main_class),
         ];

@@ -58,7 +58,7 @@ pub(super) const CATALOGER: Cataloger = Cataloger {
     name: "java",
     about: "Java archives, including nested ones: jar, war, ear",
     reads: Reads::Installed,
-    version: 6,
+    version: 7,
     endings: &[".jar", ".war", ".ear", ".par", ".sar", ".nar", ".jpi", ".hpi", ".kar", ".lpkg"],
     wants,
     catalog,
@@ -66,6 +66,9 @@ pub(super) const CATALOGER: Cataloger = Cataloger {
 
 /// Problem code for an archive whose version cannot be determined.
 pub const VERSION_UNKNOWN: &str = "java_version_unknown";
+
+/// Message of the remark about an archive whose name only its file name states.
+pub const NAME_NOT_CONFIRMED: &str = "the content does not confirm the name of the archive";
 
 fn wants(path: &str, _mode: u32, size: u64) -> Want {
     match names::is_archive(path.as_bytes()) {
@@ -368,11 +371,15 @@ impl Walk {
         match own {
             ArchiveIdentity::Stated(index) => itself = Some(index),
             ArchiveIdentity::Named(version) => {
-                if renamed::is_unconfirmed(&file, manifest, &classes, library) {
-                    let what = "the content does not confirm the name of the archive";
-                    self.problems.push(Problem::info(CLASSES_NOT_IDENTIFIED, place, what));
-                }
+                let is_unconfirmed = renamed::is_unconfirmed(&file, manifest, &classes, library);
                 let origin = signs.origin(&file, manifest, classes);
+                if is_unconfirmed && !origin.classes.is_empty() {
+                    self.problems.push(Problem::info(
+                        CLASSES_NOT_IDENTIFIED,
+                        place,
+                        NAME_NOT_CONFIRMED,
+                    ));
+                }
                 packages.insert(0, named((&file, &version), origin, manifest, &locations));
                 itself = Some(0);
             }

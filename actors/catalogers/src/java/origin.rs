@@ -229,6 +229,12 @@ fn of_tomcat(manifest: &Manifest, file: &FileName) -> Option<(&'static str, Opti
     Some((group, renamed.map(|(_, artifact)| *artifact)))
 }
 
+/// Returns true for one of the files in Tomcat's `lib` directory.
+pub(super) fn is_file_of_tomcat(manifest: &Manifest, file: &FileName) -> bool {
+    manifest.implementation_title.starts_with("Apache Tomcat")
+        && (file.version.is_none() || file.artifact.starts_with("tomcat-"))
+}
+
 /// Returns the group from `Implementation-Vendor-Id`. Maven and sbt write the group there, but
 /// other tools write arbitrary values.
 fn of_vendor<'m>(manifest: &'m Manifest, file: &FileName) -> Option<&'m str> {

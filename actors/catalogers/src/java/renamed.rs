@@ -105,23 +105,37 @@ fn by_library(file: &FileName, manifest: &Manifest, library: Library) -> Option<
     Some(named)
 }
 
-/// Returns true if only the file name states the artifact, and it does not have Maven's form.
+/// Returns true if only the file name states the artifact. Even a plausible name may be a shortened
+/// one, or that of another module of the project.
 pub(super) fn is_unconfirmed(
     file: &FileName,
     manifest: &Manifest,
     classes: &str,
     library: Option<Library>,
 ) -> bool {
-    let is_stated = manifest.bundle().ends_with(&file.artifact)
-        || manifest.implementation_title.eq_ignore_ascii_case(&file.artifact)
-        || library.is_some_and(|library| library.is_called(&file.artifact));
-    let is_of_tomcat = manifest.implementation_title.starts_with("Apache Tomcat");
+    let artifact = file.artifact.as_str();
+    let without_scala = artifact.split('_').next().unwrap_or_default();
 
-    file.version.is_none()
-        && file.group.is_none()
-        && !is_stated
-        && !is_of_tomcat
-        && !classes.is_empty()
+    // Nebula writes `GROUP#ARTIFACT;VERSION`.
+    let title = manifest.implementation_title.rsplit('#').next().unwrap_or_default();
+    let title = title.split(';').next().unwrap_or_default();
+
+    let names = [title, manifest.bundle(), &manifest.module_name];
+    let is_stated = title.eq_ignore_ascii_case(without_scala)
+        || names.iter().any(|stated| ends_with_name(stated, without_scala));
+    let is_known = library.is_some_and(|library| library.is_called(artifact))
+        || origin::is_file_of_tomcat(manifest, file);
+
+    file.group.is_none() && !is_stated && !is_known && !classes.is_empty()
+}
+
+/// Returns true if the name of a bundle or module ends with the artifact, in any punctuation. One word
+/// is not enough: `com.google.protobuf` is also the bundle of `protobuf-javalite`.
+fn ends_with_name(stated: &str, artifact: &str) -> bool {
+    let lowercase = |text| words(text).map(str::to_ascii_lowercase).collect::<Vec<_>>();
+    let artifact = lowercase(artifact);
+
+    artifact.len() > 1 && lowercase(stated).ends_with(&artifact)
 }
 
 /// Removes what caches and Dockerfiles add to a name: a checksum, `-latest` or `_VERSION`.

@@ -749,3 +749,17 @@ fn repackaged_libraries_are_listed_and_relocated_ones_are_named() {
     assert_eq!(listed(&found), ["com.acme:shop 1.0"]);
     assert!(found.problems[0].message.ends_with("unknown libraries: spring-core"));
 }
+
+#[test]
+fn a_name_that_only_the_file_states_has_a_remark() {
+    let remark_count = |name: &str, manifest: &str| {
+        let jar = with_classes(Jar::default().manifest(manifest), "io/grpc/xds", 10);
+        read(name, &jar.end()).problems.len()
+    };
+
+    assert_eq!(remark_count("grpc-1.60.0.jar", ""), 1);
+    assert_eq!(remark_count("grpc-1.60.0.jar", "Automatic-Module-Name: io.grpc"), 1);
+    assert_eq!(remark_count("grpc-core-1.60.0.jar", "Automatic-Module-Name: io.grpc.xds"), 1);
+    assert_eq!(remark_count("grpc-xds-1.60.0.jar", "Automatic-Module-Name: io.grpc.xds"), 0);
+    assert_eq!(remark_count("grpc-xds-1.60.0.jar", "Implementation-Title: grpc-xds"), 0);
+}

@@ -14,6 +14,7 @@ pub(super) mod pnpm;
 pub(super) mod yarn;
 
 use self::names::{Source, installed, is_name};
+use crate::declaration::requirement::Requirement;
 use crate::declaration::{Declaration, Usage, is_exact};
 use crate::development::{DirectDependency, Purpose};
 use crate::limits::MANIFEST_BYTES_MAX;
@@ -205,10 +206,34 @@ fn declaration(manifest: &Manifest<'_>) -> Declaration {
                 let version = range.trim().trim_start_matches(['=', 'v']);
                 let pinned = names::listed(name, version, &Source::default());
                 declaration.add(name, usage, pinned.filter(|_| is_exact(version, 3)));
+                declaration.require(Requirement::new(name, range), usage);
             }
         }
     }
+
+    // npm's `overrides` can only restate the range of the root's own dependency, but they also
+    // apply to the members of its workspace.
+    for list in ["resolutions", "overrides"].into_iter().filter_map(|key| manifest.value(key)) {
+        let selectors = list.as_object().into_iter().flatten();
+        declaration.overridden.extend(selectors.map(|(selector, _)| overridden_name(selector)));
+    }
     declaration
+}
+
+/// Returns the package that an override selects: `b` in `a/**/b`, `a>b@1` or `b@npm:^1`.
+fn overridden_name(selector: &str) -> String {
+    let is_child = |(at, _): &(usize, &str)| {
+        selector[at + 1..].starts_with(|c: char| c.is_ascii_alphabetic() || c == '@')
+    };
+    let start = selector.rmatch_indices('>').find(is_child).map_or(0, |(at, _)| at + 1);
+
+    let mut parts = selector[start..].rsplit('/');
+    let bare = parts.next().and_then(|last| last.split('@').next()).unwrap_or_default();
+
+    match parts.next().filter(|scope| scope.starts_with('@')) {
+        Some(scope) => text::cut(&format!("{scope}/{bare}")),
+        None => text::cut(bare),
+    }
 }
 
 fn url(repository: &Value) -> Option<String> {

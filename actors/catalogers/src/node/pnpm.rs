@@ -66,6 +66,12 @@ fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
     for member in members.take(PATTERNS_MAX) {
         found.purpose.get_or_insert_default().workspaces.push(member);
     }
+
+    let overrides = documents.iter().filter_map(|it| it.get("overrides")).flat_map(Yaml::entries);
+    for (selector, _) in overrides {
+        let resolution = &mut found.purpose.get_or_insert_default().resolution;
+        resolution.overridden.push(super::overridden_name(selector));
+    }
     found
 }
 

@@ -5,8 +5,8 @@
 //! Dependencies are a table of names (Poetry), an array of tables with names (uv, PEP 751) or an
 //! array of requirements (PDM).
 
-use super::groups;
 use super::names::{listed, requirement_name};
+use super::{groups, resolution};
 use crate::development;
 use crate::listing::{self, Listing, limits::TOML_BYTES_MAX};
 use crate::places::{file_name, vcs_url, without_user};
@@ -93,7 +93,10 @@ fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
             lock.may_need(from, &name);
         }
     }
-    let found = development::mark(lock.finish(), &groups::direct_dependencies(&document, rows));
+
+    let direct = groups::direct_dependencies(&document, rows);
+    let mut found = development::mark(lock.finish(), &direct);
+    found.purpose.get_or_insert_default().resolution = resolution::of(name, rows);
     development::with_manifest(groups::manifest(name, rows), found)
 }
 

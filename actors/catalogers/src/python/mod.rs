@@ -3,8 +3,8 @@
 //!
 //! `egg`, `vendored` and `direct_url` cover other installed forms. `lock`, `pipfile`,
 //! `requirements` and `setup` read a project's dependencies, with `groups` for development groups
-//! and `includes` for files that include each other. `names` parses names and requirements for all
-//! of them.
+//! and `includes` for files that include each other. `resolution` reads what a lock file covers.
+//! `names` parses names and requirements for all of them.
 //!
 //! Formats: packaging.python.org "Core metadata specifications" (all versions), PEP 503 (names),
 //! PEP 508 (`Requires-Dist`), PEP 639 (`License-Expression`).
@@ -20,6 +20,7 @@ pub(super) mod lock;
 mod names;
 pub(super) mod pipfile;
 pub(super) mod requirements;
+mod resolution;
 pub(super) mod setup;
 pub(super) mod vendored;
 

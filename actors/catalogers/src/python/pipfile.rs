@@ -3,6 +3,7 @@
 
 use super::names::{listed, pinned};
 use super::requirements::is_local_directory;
+use crate::declaration::requirement::{LockedExtras, with_extra};
 use crate::listing::{self, Listing, json, limits::LOCK_BYTES_MAX};
 use crate::places::{file_name, vcs_url};
 use crate::{CatalogResult, Cataloger, CatalogerInput, Reads, Want};
@@ -38,6 +39,8 @@ struct Entry<'a> {
     /// A local directory or archive.
     #[serde(borrow)]
     path: Option<json::Text<'a>>,
+    #[serde(default)]
+    extras: Vec<String>,
 }
 
 fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
@@ -47,6 +50,7 @@ fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
         Err(what) => return listing::malformed(file.path, "pipfile_lock_malformed", what),
     };
     let mut lock = Listing::of(file.path);
+    let mut extras = Vec::new();
     for (category, rows) in categories.0 {
         if category == "_meta" {
             continue;
@@ -55,7 +59,9 @@ fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
         let development = category == "develop";
         match json::member::<json::Rows<'_>>(rows) {
             Some(rows) => {
-                rows.0.into_iter().for_each(|(name, row)| add(&mut lock, &name, row, development));
+                for (name, row) in rows.0 {
+                    add(&mut lock, &mut extras, &name, row, development);
+                }
             }
             None => lock.degraded(
                 "pipfile_lock_entry_malformed",
@@ -63,16 +69,27 @@ fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
             ),
         }
     }
-    lock.finish()
+
+    let mut found = lock.finish();
+    found.purpose.get_or_insert_default().resolution.extras = LockedExtras::Only(extras);
+    found
 }
 
-fn add(lock: &mut Listing, name: &str, row: &RawValue, development: bool) {
+fn add(
+    lock: &mut Listing,
+    extras: &mut Vec<String>,
+    name: &str,
+    row: &RawValue,
+    development: bool,
+) {
     let Some(entry) = json::member::<Entry<'_>>(row) else {
         return lock.degraded(
             "pipfile_lock_entry_malformed",
             format_args!("invalid entry for package {name:?}"),
         );
     };
+    extras.extend(entry.extras.iter().map(|extra| with_extra(name, extra)));
+
     let Some(version) = entry.version.as_ref().and_then(|version| pinned(&version.0)) else {
         // A project directory needs no version.
         if !entry.path.is_some_and(|path| is_local_directory(&path.0)) {

@@ -30,11 +30,11 @@ fn analyze_layer(info: &ImageInfo, layer: &TarBytes) -> Sbom {
     squash(info, &[Arc::new(facts.unwrap())], &options).unwrap().sbom
 }
 
-fn project(files: Files<'_>) -> Sbom {
+pub(crate) fn project(files: Files<'_>) -> Sbom {
     analyze(&ImageInfo { kind: TargetKind::Directory, ..image() }, files)
 }
 
-fn gaps(sbom: &Sbom) -> Vec<String> {
+pub(crate) fn gaps(sbom: &Sbom) -> Vec<String> {
     let gaps = sbom.problems.iter().filter(|problem| problem.is_gap());
     gaps.map(|problem| format!("{} {}", problem.code, problem.place)).collect()
 }
@@ -219,7 +219,7 @@ const NEEDS_LODASH: &str = r#"{"dependencies": {"lodash": "4.17.20"}}"#;
 #[test]
 fn a_lock_file_covers_its_project_and_workspaces_but_not_a_neighbor() {
     let lock = ("shop/package-lock.json", NPM_LOCK);
-    let beside = project(&[lock, ("shop/package.json", NEEDS_LODASH)]);
+    let beside = project(&[lock, ("shop/package.json", &NEEDS_LODASH.replace(".20", ".21"))]);
     assert_eq!((packages(&beside).as_str(), gaps(&beside).len()), ("lodash 4.17.21", 0));
     let member =
         ("shop/packages/ui/package.json", r#"{"dependencies": {"lodash": "^4", "core": "*"}}"#);

@@ -14,5 +14,6 @@ mod relations;
 mod selection;
 mod served;
 mod stacks;
+mod stale_locks;
 mod support;
 mod wild;

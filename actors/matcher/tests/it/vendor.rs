@@ -108,6 +108,19 @@ fn a_package_hides_its_programs_only_if_the_distribution_is_known_to_cover_it() 
 }
 
 #[test]
+fn a_package_without_a_maintainer_hides_nothing_if_the_sbom_has_maintainers() {
+    let run = |other_maintainer: &str| {
+        let server = owned_by(program("server", "1.27.0", &["a:f5:nginx:1.27.0"]), "gateway");
+        let packages =
+            vec![deb("gateway", "1.0", ""), deb("base", "1.0", other_maintainer), server];
+        found(&matches(distro("debian", "12"), packages, &data()))
+    };
+
+    assert_eq!(run("A <a@debian.org>"), ["CVE-new server"]);
+    assert_eq!(run(""), [""; 0]);
+}
+
+#[test]
 fn an_installer_and_its_program_have_one_finding() {
     let data = feed(vec![
         row("cpe", "f5:nginx", "CVE-2030-1").fixed("1.27.1"),

@@ -10,9 +10,12 @@ pub(super) use metadata::has_metadata;
 pub(super) use read::from_bytes;
 pub(super) use write::to_bytes;
 
-/// Returns true for a gap, and for a remark that is a gap if development packages are checked.
+/// Returns true for a gap, for a remark that is a gap if development packages are checked, and for
+/// a remark about a Java archive that was not fully identified.
 pub(super) fn keeps(problem: &kedge_artifact::problem::Problem) -> bool {
-    problem.is_gap() || problem.code.starts_with("development_")
+    problem.is_gap()
+        || problem.code.starts_with("development_")
+        || problem.code == kedge_artifact::java::CLASSES_NOT_IDENTIFIED
 }
 
 /// The content of `descriptor.configuration`, which Syft's schema leaves to the tool.
