@@ -122,7 +122,11 @@ pub(crate) fn of_found(found: &CatalogResult) -> usize {
 
         FOUND_BYTES
             + names.sum::<usize>()
-            + texts.chain(&declaration.overridden).map(|it| text(it)).sum::<usize>()
+            + texts
+                .chain(&declaration.overridden)
+                .chain(&declaration.linked)
+                .map(|it| text(it))
+                .sum::<usize>()
             + 2 * declaration.pinned.iter().map(of_package).sum::<usize>()
     });
     // The squash works on copies of the packages.

@@ -1,6 +1,6 @@
 //! Determines whether lock files or installed packages cover a project's manifest.
 
-use crate::links::split;
+use crate::links::{normalize_path, split};
 use crate::merged::Sighting;
 use kedge_artifact::package::{Package, PackageKind};
 use kedge_catalogers::CatalogResult;
@@ -29,6 +29,10 @@ pub(crate) struct Locks {
     overridden: HashSet<(PackageKind, String, String)>,
     /// The dependencies that workspaces define for their members, by kind, directory and name.
     inheritable: HashMap<(PackageKind, String, String), Requirement>,
+    /// The roots of Cargo workspaces.
+    workspaces: HashSet<String>,
+    /// The directories that npm projects have as dependencies.
+    linked: HashSet<String>,
     /// What the lock files of each directory cover.
     resolutions: HashMap<(PackageKind, String), Vec<Resolution>>,
 }
@@ -44,7 +48,7 @@ impl Listed {
     fn serves(&self, kind: PackageKind, pin: Option<&str>) -> bool {
         // npm and Gradle projects often override their versions.
         let is_binding = !matches!(kind, PackageKind::Npm | PackageKind::Java);
-        let pin = pin.filter(|_| is_binding && self.listing == Listing::LockFile);
+        let pin = pin.filter(|_| is_binding && self.listing != Listing::Installed);
 
         !self.is_development && pin.is_none_or(|pin| is_same_release(pin, &self.version))
     }
@@ -179,7 +183,12 @@ impl Locks {
     pub(crate) fn add_project(&mut self, kind: PackageKind, root: &str, declaration: &Declaration) {
         self.projects.insert((kind, normalized(&declaration.project)));
         self.add_overrides(kind, root, &declaration.overridden);
+        self.workspaces.extend(declaration.is_workspace.then(|| root.to_owned()));
 
+        for directory in &declaration.linked {
+            let path = format!("{root}/{directory}");
+            self.linked.extend(normalize_path(path.as_bytes()).map(String::from));
+        }
         for (name, requirement) in &declaration.inheritable {
             self.inheritable.insert((kind, root.to_owned(), name.clone()), requirement.clone());
         }
@@ -196,6 +205,8 @@ impl Locks {
     /// directory must have the version that the project pins.
     pub(crate) fn provides(&self, project: &Project<'_>, name: &str, pin: Option<&str>) -> bool {
         let name = normalized(name);
+        let is_linked = self.is_linked(project);
+
         upward(project.root).any(|at| {
             let known = self.packages.get(&(project.kind, at.to_owned(), name.clone()));
             known.into_iter().flatten().any(|Listed { version, listing, is_development }| {
@@ -208,11 +219,16 @@ impl Locks {
                 }
 
                 let is_shared = *listing == Listing::Installed
-                    || *listing == Listing::LockFile && project.is_member;
+                    || *listing == Listing::LockFile && (project.is_member || is_linked);
                 at == project.root
                     || is_shared && pin.is_none_or(|pin| is_same_version(pin, version))
             })
         })
+    }
+
+    /// Returns true for an npm project that is the dependency of another, outside a workspace.
+    fn is_linked(&self, project: &Project<'_>) -> bool {
+        project.kind == PackageKind::Npm && !project.is_member && self.linked.contains(project.root)
     }
 
     /// Returns true if the project's manifest adds nothing to what other files list. `declaration` is
@@ -227,8 +243,7 @@ impl Locks {
         let lock = |directory: &str| self.locked.get(&(kind, directory.to_owned()));
         let is_locked_above = upward(root).any(|at| lock(at).is_some());
 
-        let is_compared = place == LockPlace::Beside;
-        if is_compared && declaration.is_some_and(|it| self.first_stale(project, it).is_some()) {
+        if declaration.is_some_and(|it| self.first_stale(project, it).is_some()) {
             return false;
         }
 
@@ -265,16 +280,22 @@ impl Locks {
         project: &Project<'_>,
         declaration: &'d Declaration,
     ) -> Option<&'d String> {
-        let directory = self.lock_directory(project, declaration)?;
-        let unmet = |requirement| self.unmet(project.kind, directory, requirement);
+        let kind = project.kind;
+        let is_locked_here = self.locked.get(&(kind, project.root.to_owned())) == Some(&true);
+        if let Some(name) = self.first_missing(project, declaration).filter(|_| is_locked_here) {
+            return Some(name);
+        }
 
-        let missing =
-            self.first_missing(project, declaration).filter(|_| directory == project.root);
-        missing.or_else(|| declaration.requirements.iter().find_map(unmet))
+        let directory = self.lock_directory(project, declaration)?;
+        let is_whole =
+            directory == project.root || self.is_in_workspace(kind, directory, declaration);
+
+        let mut compared = declaration.requirements.iter().filter(|it| is_whole || !it.is_optional);
+        compared.find_map(|requirement| self.unmet(project, directory, requirement))
     }
 
-    /// Returns the directory of the project's own lock file, or of that of its workspace. An
-    /// incomplete lock file is not compared, because it has its own gap.
+    /// Returns the directory of the project's own lock file or requirements file, or of the lock file
+    /// of its workspace. An incomplete lock file is not compared, because it has its own gap.
     fn lock_directory<'p>(
         &self,
         project: &Project<'p>,
@@ -282,28 +303,53 @@ impl Locks {
     ) -> Option<&'p str> {
         let kind = project.kind;
         let lock = |at: &'p str| Some((at, *self.locked.get(&(kind, at.to_owned()))?));
-        let (directory, is_complete) = upward(project.root).find_map(lock)?;
 
+        let has_requirements =
+            kind == PackageKind::Python && self.with_requirements.contains(project.root);
+        if has_requirements && lock(project.root).is_none() {
+            return Some(project.root);
+        }
+
+        let (directory, is_complete) = upward(project.root).find_map(lock)?;
         let key = (kind, directory.to_owned(), normalized(&declaration.project));
         let is_listed = self.names.contains(&key) || self.packages.contains_key(&key);
-        let is_member = project.is_member && (is_listed || kind == PackageKind::Npm);
+        let is_member =
+            project.is_member && (is_listed || kind == PackageKind::Npm) || self.is_linked(project);
 
         (is_complete && (directory == project.root || is_member)).then_some(directory)
+    }
+
+    /// Returns false for a mere path dependency, whose optional dependencies are not locked.
+    fn is_in_workspace(
+        &self,
+        kind: PackageKind,
+        directory: &str,
+        declaration: &Declaration,
+    ) -> bool {
+        let mut resolutions =
+            self.resolutions.get(&(kind, directory.to_owned())).into_iter().flatten();
+
+        if kind == PackageKind::Python {
+            return resolutions.any(|it| it.members.contains(&declaration.project));
+        }
+        kind != PackageKind::Rust || self.workspaces.contains(directory)
     }
 
     /// Returns the package or extra that the lock file in `directory` lacks for a requirement.
     fn unmet<'r>(
         &'r self,
-        kind: PackageKind,
+        project: &Project<'_>,
         directory: &str,
         requirement: &'r Requirement,
     ) -> Option<&'r String> {
+        let kind = project.kind;
         let inherited =
             self.inheritable.get(&(kind, directory.to_owned(), requirement.name.clone()));
         let is_inherited = requirement.is_inherited;
         let requirement = if is_inherited { inherited? } else { requirement };
 
-        let resolutions = self.resolutions.get(&(kind, directory.to_owned()))?;
+        let resolutions = self.resolutions.get(&(kind, directory.to_owned()));
+        let resolutions = resolutions.map(Vec::as_slice).unwrap_or_default();
         let is_universal =
             kind != PackageKind::Python || resolutions.iter().any(|it| it.is_universal);
 
@@ -316,9 +362,15 @@ impl Locks {
         }
 
         let listed = self.packages.get(&key).into_iter().flatten();
-        let mut locked = listed.filter(|it| it.listing == Listing::LockFile).peekable();
+        let listing = if resolutions.is_empty() { Listing::Other } else { Listing::LockFile };
+        let mut locked = listed.filter(|it| it.listing == listing).peekable();
+
+        // A linked project may be a development dependency itself. In other ecosystems,
+        // `first_missing` or `provides` checks the usage.
+        let is_for_runtime = kind == PackageKind::Npm && !self.is_linked(project);
+        let is_usable = |it: &Listed| !is_for_runtime || !it.is_development;
         let is_met = match locked.peek() {
-            Some(_) => locked.any(|it| requirement.allows(kind, &it.version)),
+            Some(_) => locked.any(|it| is_usable(it) && requirement.allows(kind, &it.version)),
             // The names of ordinary dependencies are compared with installed packages too.
             None => self.names.contains(&key) || !requirement.is_optional && !is_inherited,
         };
@@ -326,7 +378,8 @@ impl Locks {
             return Some(&requirement.name);
         }
 
-        requirement.extras.iter().find(|extra| resolutions.iter().all(|it| it.extras.lacks(extra)))
+        let mut extras = requirement.extras.iter().filter(|_| !resolutions.is_empty());
+        extras.find(|extra| resolutions.iter().all(|it| it.extras.lacks(extra)))
     }
 
     /// Returns a dependency that the lock file beside the manifest lacks, has in another version than

@@ -4,6 +4,7 @@ use std::collections::{HashMap, HashSet};
 
 use kedge_artifact::advisory::AdvisorySource;
 use kedge_artifact::package::{Family, Package, PackageId};
+use kedge_artifact::problem::SBOM_FOREIGN;
 use kedge_artifact::sbom::Sbom;
 
 use crate::distro::DistroData;
@@ -43,7 +44,9 @@ impl<'a> Owners<'a> {
         distro: Option<&DistroData>,
         source: &dyn AdvisorySource,
     ) -> Self {
-        let has_builders = sbom.packages.iter().any(|it| it.kind.is_os() && names_builder(it));
+        let is_own = sbom.problems.iter().all(|problem| problem.code != SBOM_FOREIGN);
+        let has_builders =
+            is_own || sbom.packages.iter().any(|it| it.kind.is_os() && names_builder(it));
         let role = |package: &Package| match distro {
             _ if !package.kind.is_os() => OwnerRole::Installer,
             Some(distro) if distro.is_vendor_build(package) => OwnerRole::Vendor,

@@ -2,6 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
+/// Code of the remark that another tool wrote the SBOM.
+pub const SBOM_FOREIGN: &str = "sbom_foreign";
+
 /// A data problem. It is returned with the result and shown to users, so that a failure never looks
 /// like a clean result.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]

@@ -40,7 +40,7 @@ use super::CatalogResult;
 use std::sync::Arc;
 
 /// Incremented when a classifier changes, or when the output for the same input changes.
-pub const VERSION: u32 = 13;
+pub const VERSION: u32 = 14;
 
 /// The `evidence` value of a binary identified by a package note.
 pub const ELF_NOTE: &str = "elf-note";

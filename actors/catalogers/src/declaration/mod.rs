@@ -2,7 +2,7 @@
 //! lock file covers the manifest.
 //!
 //! `jvm` parses Gradle and sbt build files, `python` parses Python manifests, `ruby` parses a
-//! Gemfile, and this module handles the rest. `requirement` has the types that are compared with a
+//! Gemfile or gemspec, and this module handles the rest. `requirement` has the types that are compared with a
 //! lock file.
 
 mod jvm;
@@ -41,6 +41,10 @@ pub struct Declaration {
     pub inheritable: Vec<(String, Requirement)>,
     /// Packages whose version the project forces.
     pub overridden: Vec<String>,
+    /// True for the root of a Cargo workspace.
+    pub is_workspace: bool,
+    /// The directories of npm dependencies that are local, relative to the manifest.
+    pub linked: Vec<String>,
 }
 
 /// When a dependency is needed.
@@ -97,7 +101,7 @@ impl Declaration {
 
 /// Manifests that are programs or have no parser. Each row has a file name or suffix, and the
 /// strings that indicate a dependency in such a file.
-const MARKERS: [(&str, &[&str]); 15] = [
+const MARKERS: [(&str, &[&str]); 14] = [
     ("deno.json", &["npm:", "jsr:"]),
     ("deno.jsonc", &["npm:", "jsr:"]),
     ("ivy.xml", &["<dependency "]),
@@ -110,7 +114,6 @@ const MARKERS: [(&str, &[&str]); 15] = [
     (".cabal", &["build-depends"]),
     ("conanfile.py", &["requires"]),
     ("cpanfile", &["requires"]),
-    (".gemspec", &["add_dependency", "add_runtime_dependency"]),
     ("paket.dependencies", &["nuget "]),
     ("bower.json", &["\"dependencies\""]),
 ];
@@ -135,6 +138,7 @@ pub(crate) fn of(
         "build.sbt" => jvm::sbt(&text),
         _ if name.ends_with(".gradle") || name.ends_with(".gradle.kts") => jvm::gradle(&text),
         _ if name.ends_with(".versions.toml") => toml(jvm::version_catalog),
+        _ if name.ends_with(".gemspec") => ruby::gemspec(name, &text),
         _ if name.ends_with(".in") => python::requirements_input(name, &text),
         _ => {
             let text = text.to_ascii_lowercase().replace("{deps, []}", "");
@@ -186,6 +190,8 @@ fn cargo(manifest: &Table) -> Declaration {
                     version.and_then(|it| blank::with_purl(PackageKind::Rust, name, it, &[]));
                 // An inherited dependency is treated as conditional: the workspace may rename the
                 // crate, and the workspace's lock file lists the crate in any case.
+                let is_optional = dependency.get("optional").and_then(Value::as_bool) == Some(true);
+                let usage = if is_optional { Usage::Conditional } else { usage };
                 let is_conditional = requirement.is_inherited && usage == Usage::Required;
                 declaration.add(
                     name,
@@ -201,6 +207,7 @@ fn cargo(manifest: &Table) -> Declaration {
     let shared = shared.filter(|(_, it)| it.get("path").is_none()).take(DEPENDENCIES_MAX);
     let shared = shared.map(|(name, it)| (text::cut(name), cargo_requirement(name, it)));
     declaration.inheritable = shared.collect();
+    declaration.is_workspace = manifest.contains_key("workspace");
     declaration
 }
 

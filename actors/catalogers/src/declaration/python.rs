@@ -72,7 +72,10 @@ pub(super) fn pyproject(manifest: &Table) -> Declaration {
 
     require_of_project(&mut declaration, manifest);
 
-    let overridden = overridden(manifest);
+    let excluded = uv_list(manifest, "exclude-dependencies");
+    declaration.required.retain(|name| !excluded.contains(name));
+
+    let overridden = [excluded, overridden(manifest)].concat();
     declaration
         .pinned
         .retain(|it| requirement_name(&it.name).is_none_or(|name| !overridden.contains(&name)));
@@ -97,18 +100,20 @@ fn require_of_project(declaration: &mut Declaration, manifest: &Table) {
 
     for (list, usage) in lists {
         for text in list.and_then(Value::as_array).into_iter().flatten().filter_map(Value::as_str) {
-            let (text, marker) = text.split_once(';').unwrap_or((text, ""));
-            let Some(requirement) = parse(text).filter(|_| targets.may_need(marker)) else {
-                continue;
-            };
-
-            let is_conditional = usage == Usage::Required && !marker.is_empty();
-            declaration
-                .require(requirement, if is_conditional { Usage::Conditional } else { usage });
+            require(declaration, text, usage, &targets);
         }
     }
 
     require_table(declaration, of_poetry, &targets);
+}
+
+/// Adds a PEP 508 requirement to those that a lock file must have.
+fn require(declaration: &mut Declaration, text: &str, usage: Usage, targets: &Targets<'_>) {
+    let (text, marker) = text.split_once(';').unwrap_or((text, ""));
+    let Some(requirement) = parse(text).filter(|_| targets.may_need(marker)) else { return };
+
+    let is_conditional = usage == Usage::Required && !marker.is_empty();
+    declaration.require(requirement, if is_conditional { Usage::Conditional } else { usage });
 }
 
 /// Adds the requirements in a table of Poetry or Pipenv.
@@ -117,10 +122,15 @@ fn require_table(
     dependencies: Option<&Table>,
     targets: &Targets<'_>,
 ) {
-    for (name, dependency) in dependencies.into_iter().flatten() {
+    // Poetry has a list of constraints if they differ between environments.
+    let constraints = dependencies.into_iter().flatten().flat_map(|(name, value)| {
+        let all = value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice);
+        all.iter().map(move |dependency| (name, dependency))
+    });
+
+    for (name, dependency) in constraints {
         let text = |key: &str| dependency.get(key).and_then(Value::as_str).unwrap_or_default();
         let is_locked = name != "python"
-            && !dependency.is_array()
             && dependency.get("path").is_none()
             && targets.may_need(text("markers"))
             && targets.includes_python(text("python"));
@@ -191,11 +201,16 @@ fn lower_bound(range: &str) -> Option<&str> {
 
 /// Returns the packages for which uv or PDM installs another version than the project pins.
 fn overridden(manifest: &Table) -> Vec<String> {
-    let of_uv = table(manifest, &["tool", "uv"]).and_then(|it| it.get("override-dependencies"));
-    let of_uv = of_uv.and_then(Value::as_array).into_iter().flatten().filter_map(Value::as_str);
     let of_pdm = table(manifest, &["tool", "pdm", "resolution", "overrides"]).into_iter().flatten();
+    let of_pdm = of_pdm.filter_map(|(name, _)| requirement_name(name));
 
-    of_uv.chain(of_pdm.map(|(name, _)| name.as_str())).filter_map(requirement_name).collect()
+    uv_list(manifest, "override-dependencies").into_iter().chain(of_pdm).collect()
+}
+
+/// Returns the names in a list of requirements in `[tool.uv]`.
+fn uv_list(manifest: &Table, key: &str) -> Vec<String> {
+    let list = table(manifest, &["tool", "uv"]).and_then(|it| it.get(key)?.as_array());
+    list.into_iter().flatten().filter_map(Value::as_str).filter_map(requirement_name).collect()
 }
 
 /// Classifies an extra or group by its name: `test` is for development, but `postgres` is not.
@@ -217,6 +232,9 @@ pub(super) fn requirements_input(name: &str, text: &str) -> Declaration {
     let mut declaration = Declaration::default();
     for line in text.lines() {
         add(&mut declaration, line, usage);
+
+        let requirement = line.split(" #").next().unwrap_or(line);
+        require(&mut declaration, requirement, usage, &Targets::default());
     }
     declaration
 }

@@ -72,6 +72,8 @@ pub struct Resolution {
     /// True for a Python lock file that covers all platforms and all extras of the project.
     pub is_universal: bool,
     pub extras: LockedExtras,
+    /// The members of a uv workspace. The extras of other local projects are not locked.
+    pub members: Vec<String>,
 }
 
 /// The extras of its packages that a Python lock file includes.

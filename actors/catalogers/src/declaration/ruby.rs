@@ -1,4 +1,4 @@
-//! Bundler's `Gemfile`. It is a Ruby program, so only its plain declarations are certain.
+//! Bundler's `Gemfile`, and gemspecs. They are Ruby programs, so only plain declarations are certain.
 
 use super::requirement::Requirement;
 use super::{Declaration, Usage, is_exact, usage_of};
@@ -8,7 +8,10 @@ use kedge_artifact::package::PackageKind;
 use std::collections::{HashMap, HashSet};
 
 /// Blocks whose gems Bundler always locks.
-const BUNDLER_BLOCKS: [&str; 6] = ["git", "group", "path", "platform", "platforms", "source"];
+const BUNDLER_BLOCKS: [&str; 7] =
+    ["Gem::Specification.new", "git", "group", "path", "platform", "platforms", "source"];
+
+const GEMSPEC_METHODS: [&str; 2] = ["add_dependency", "add_runtime_dependency"];
 
 const RUBY_BLOCKS: [&str; 5] = ["begin", "case", "def", "if", "unless"];
 
@@ -38,9 +41,30 @@ pub(super) fn gemfile(text: &str, direct: &[DirectDependency]) -> Declaration {
     declaration
 }
 
+/// A gemspec may compute its dependencies, so its declaration is never complete.
+pub(super) fn gemspec(file_name: &str, text: &str) -> Declaration {
+    if !GEMSPEC_METHODS.iter().any(|method| text.contains(method)) {
+        return Declaration::default();
+    }
+
+    let project = crate::text::cut(file_name.trim_end_matches(".gemspec"));
+    let mut declaration = Declaration { project, ..Declaration::partial() };
+
+    let certain = certain_gems(text);
+    for (name, range) in text.lines().map(str::trim).filter_map(gem) {
+        // Bundler does not list itself among the gems.
+        if certain.contains(name) && name != "bundler" {
+            declaration.require(Requirement::new(name, &range), Usage::Conditional);
+        }
+    }
+    declaration
+}
+
 /// Parses `gem "rails", "~> 7.0", ">= 7.0.4"` into the name and the range.
 fn gem(line: &str) -> Option<(&str, String)> {
-    if !line.starts_with("gem ") && !line.starts_with("gem(") {
+    let (call, argument) = line.split_once([' ', '('])?;
+    let is_gem = call == "gem" || GEMSPEC_METHODS.iter().any(|method| call.ends_with(method));
+    if !is_gem || !argument.trim_start().starts_with(['"', '\'']) {
         return None;
     }
 

@@ -191,22 +191,32 @@ fn direct_dependencies(manifest: &Manifest<'_>) -> Vec<DirectDependency> {
 }
 
 /// Returns the dependencies that a manifest declares. Skips peer dependencies, because the consumer
-/// installs them. Also skips local paths, because they are part of the project.
+/// installs them. Local paths are only linked, because they are part of the project.
 fn declaration(manifest: &Manifest<'_>) -> Declaration {
     let project = text::cut(&manifest.text("name").unwrap_or_default());
     let mut declaration = Declaration { project, ..Declaration::default() };
+    let development = json::strings(manifest.0.get("devDependencies").copied());
+    let development: BTreeSet<_> = development.into_iter().map(|(name, _)| name).collect();
     for (list, usage) in [
         ("dependencies", Usage::Required),
         ("optionalDependencies", Usage::Conditional),
         ("devDependencies", Usage::Development),
     ] {
         for (name, range) in json::strings(manifest.0.get(list).copied()) {
-            if !names::is_local_directory(&range) && !range.starts_with(['.', '/']) {
+            if names::is_local_directory(&range) || range.starts_with(['.', '/']) {
+                let directory = range.split_once(':').map_or(&*range, |(_, path)| path);
+                declaration.linked.push(text::cut(directory));
+            } else {
+                // npm locks a package for development if both lists have it.
+                let is_for_development = development.contains(&name);
+
                 let (name, range) = names::aliased(&range).unwrap_or((&name, &range));
                 let version = range.trim().trim_start_matches(['=', 'v']);
                 let pinned = names::listed(name, version, &Source::default());
                 declaration.add(name, usage, pinned.filter(|_| is_exact(version, 3)));
-                declaration.require(Requirement::new(name, range), usage);
+                if !is_for_development {
+                    declaration.require(Requirement::new(name, range), usage);
+                }
             }
         }
     }

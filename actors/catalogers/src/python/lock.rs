@@ -96,7 +96,7 @@ fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
 
     let direct = groups::direct_dependencies(&document, rows);
     let mut found = development::mark(lock.finish(), &direct);
-    found.purpose.get_or_insert_default().resolution = resolution::of(name, rows);
+    found.purpose.get_or_insert_default().resolution = resolution::of(name, &members, rows);
     development::with_manifest(groups::manifest(name, rows), found)
 }
 

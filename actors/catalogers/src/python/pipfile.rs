@@ -3,7 +3,7 @@
 
 use super::names::{listed, pinned};
 use super::requirements::is_local_directory;
-use crate::declaration::requirement::{LockedExtras, with_extra};
+use crate::declaration::requirement::{LockedExtras, Resolution, with_extra};
 use crate::listing::{self, Listing, json, limits::LOCK_BYTES_MAX};
 use crate::places::{file_name, vcs_url};
 use crate::{CatalogResult, Cataloger, CatalogerInput, Reads, Want};
@@ -71,7 +71,9 @@ fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
     }
 
     let mut found = lock.finish();
-    found.purpose.get_or_insert_default().resolution.extras = LockedExtras::Only(extras);
+    let extras = LockedExtras::Only(extras);
+    let resolution = Resolution { is_universal: true, extras, ..Resolution::default() };
+    found.purpose.get_or_insert_default().resolution = resolution;
     found
 }
 

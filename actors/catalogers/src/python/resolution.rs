@@ -6,7 +6,7 @@ use crate::declaration::requirement::{LockedExtras, Resolution, with_extra};
 use std::collections::HashSet;
 use toml::Value;
 
-pub(super) fn of(file_name: &str, rows: &[Value]) -> Resolution {
+pub(super) fn of(file_name: &str, members: &[&str], rows: &[Value]) -> Resolution {
     let extras = match file_name {
         "uv.lock" => of_uv(rows),
         "poetry.lock" => of_poetry(rows),
@@ -14,8 +14,9 @@ pub(super) fn of(file_name: &str, rows: &[Value]) -> Resolution {
         _ => LockedExtras::Unknown,
     };
     let is_universal = matches!(file_name, "uv.lock" | "poetry.lock");
+    let members = members.iter().copied().filter_map(requirement_name).collect();
 
-    Resolution { is_universal, extras, ..Resolution::default() }
+    Resolution { is_universal, extras, members, ..Resolution::default() }
 }
 
 /// uv copies the requirements of each project into the lock file. Its first versions did not.

@@ -82,12 +82,12 @@ fn installed_packages_are_development_only_in_working_trees() {
 }
 
 #[test]
-fn pins_of_setup_count_unless_the_project_locks_the_package() {
+fn pins_of_setup_count_beside_other_versions_in_requirements() {
     let setup = "setup(install_requires=['a==1.0', 'b==1.0'])\n";
     let read = |files: &[(&str, &str)]| packages(TargetKind::Directory, files);
     assert_eq!(read(&[("app/setup.py", setup)]), "a 1.0, b 1.0");
     let files = [("app/setup.py", setup), ("app/requirements.txt", "a==1.1\n")];
-    assert_eq!(read(&files), "a 1.1, b 1.0");
+    assert_eq!(read(&files), "a 1.0, a 1.1, b 1.0");
     let files = [("app/setup.py", setup), ("other/requirements.txt", "a==1.1\n")];
     assert_eq!(read(&files), "a 1.0, a 1.1, b 1.0");
 }

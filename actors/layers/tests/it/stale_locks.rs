@@ -135,3 +135,52 @@ fn nuget_is_compared_by_its_minimum_version() {
     let changes = [("2.9.0", "3.0.0"), ("serilog", "Polly")];
     assert_stale_after(&[("packages.lock.json", lock)], ("App.csproj", manifest), &changes);
 }
+
+#[test]
+fn compiled_requirements_are_compared_by_range() {
+    let changes = [(">=1.15", "==1.12.0"), (">=1.15", "<1.15")];
+    assert_stale_after(
+        &[("requirements.txt", "six==1.16.0")],
+        ("requirements.in", "six>=1.15"),
+        &changes,
+    );
+}
+
+#[test]
+fn a_runtime_dependency_of_a_member_must_not_be_locked_for_development() {
+    let lock = r#"{"lockfileVersion": 3, "packages": {"node_modules/ms": {"version": "2.1.3"},
+        "node_modules/lodash": {"version": "2.4.2", "dev": true}}}"#;
+    let others = [("package-lock.json", lock), ("package.json", r#"{"workspaces": ["ui"]}"#)];
+
+    assert_stale_after(
+        &others,
+        ("ui/package.json", r#"{"dependencies": {"ms": "^2"}}"#),
+        &[("ms", "lodash")],
+    );
+}
+
+#[test]
+fn a_gemspec_is_compared_with_the_lock_file() {
+    let lock = "GEM\n  specs:\n    rack (2.2.8)\n";
+    let gemspec = "Gem::Specification.new do |s|\n  s.add_dependency 'rack', '~> 2.2'\n  \
+        s.add_development_dependency 'rspec'\nend\n";
+
+    let changes = [("2.2", "1.6"), ("development_", "")];
+    assert_stale_after(&[("Gemfile.lock", lock)], ("shop.gemspec", gemspec), &changes);
+}
+
+#[test]
+fn a_path_dependency_is_covered_without_its_optional_dependencies() {
+    let lock = r#"{"lockfileVersion": 3, "packages": {"node_modules/ms": {"version": "2.1.3"}}}"#;
+    let others =
+        [("package-lock.json", lock), ("package.json", r#"{"dependencies": {"a": "file:./a"}}"#)];
+    assert_stale_after(
+        &others,
+        ("a/package.json", r#"{"dependencies": {"ms": "^2"}}"#),
+        &[("ms", "qs"), ("^2", "^1")],
+    );
+
+    let lock = "version = 3\n[[package]]\nname = 'a'\nversion = '0.1.0'\n[[package]]\nname = 'log'\nversion = '0.4.20'";
+    let manifest = "[package]\nname = 'a'\n[dependencies]\nlog = '0.4'\nhex = { version = '0.4', optional = true }";
+    assert_stale_after(&[("Cargo.lock", lock)], ("a/Cargo.toml", manifest), &[("true", "false")]);
+}

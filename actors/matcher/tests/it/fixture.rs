@@ -280,7 +280,7 @@ pub(crate) fn package(kind: PackageKind, name: &str, version: &str) -> Package {
         owned_by: None,
         development: false,
         size: None,
-        origin: None,
+        origin: kind.is_os().then(|| "Maintainers <team@debian.org>".into()),
         details: PackageDetails::None,
     }
 }

@@ -4,6 +4,9 @@ use kedge_artifact::distro::Distro;
 use kedge_artifact::finding::Matches;
 use kedge_artifact::package::PackageKind::{Bitnami, Conda, Deb, Npm, Rpm};
 use kedge_artifact::package::{Package, PackageDetails};
+use kedge_artifact::problem::{Problem, SBOM_FOREIGN};
+use kedge_artifact::sbom::Sbom;
+use kedge_matcher::{MatchOptions, find_matches};
 
 use crate::fixture::*;
 
@@ -108,16 +111,17 @@ fn a_package_hides_its_programs_only_if_the_distribution_is_known_to_cover_it() 
 }
 
 #[test]
-fn a_package_without_a_maintainer_hides_nothing_if_the_sbom_has_maintainers() {
-    let run = |other_maintainer: &str| {
-        let server = owned_by(program("server", "1.27.0", &["a:f5:nginx:1.27.0"]), "gateway");
-        let packages =
-            vec![deb("gateway", "1.0", ""), deb("base", "1.0", other_maintainer), server];
-        found(&matches(distro("debian", "12"), packages, &data()))
-    };
+fn a_package_without_a_maintainer_hides_nothing_unless_the_sbom_omits_maintainers() {
+    let server = owned_by(program("server", "1.27.0", &["a:f5:nginx:1.27.0"]), "gateway");
+    let mut sbom = sbom(distro("debian", "12"), vec![deb("gateway", "1.0", ""), server]);
+    let run = |sbom: &Sbom| found(&find_matches(sbom, &data(), &MatchOptions::default()));
+    assert_eq!(run(&sbom), ["CVE-new server"]);
 
-    assert_eq!(run("A <a@debian.org>"), ["CVE-new server"]);
-    assert_eq!(run(""), [""; 0]);
+    sbom.problems.push(Problem::info(SBOM_FOREIGN, "", "written by another tool"));
+    assert_eq!(run(&sbom), [""; 0]);
+
+    sbom.packages.push(deb("base", "1.0", "A <a@debian.org>"));
+    assert_eq!(run(&sbom), ["CVE-new server"]);
 }
 
 #[test]

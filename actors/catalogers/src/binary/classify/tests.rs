@@ -12,6 +12,7 @@ use kedge_artifact::package::{Package, PackageDetails};
 const EXAMPLES: &[(&str, &str, &[u8], &str)] = &[
     ("python", "python3.11", b"\x003.1.4\0\x003.11.2\0", "3.11.2"),
     ("python", "libpython3.12.so.1.0", b"x\x003.12.0rc1\0", "3.12.0rc1"),
+    ("python", "libpython3.11.so.1.0", b"\0/root/.pyenv/versions/3.11.7\0", "3.11.7"),
     ("pypy", "libpypy3.9-c.so", b"\0[PyPy 7.3.11 with GCC 10.2.1]", "7.3.11"),
     ("node", "node", b"https://node.js/v22.9.0\0", "22.9.0"),
     ("node", "node", b"\0node v0.10.48\0", "0.10.48"),
@@ -183,7 +184,7 @@ fn built_in_classifiers_are_valid_and_versioned() {
     assert_eq!(built_in().names().count(), set.names().count());
 }
 
-const DATA_DIGEST: &str = "5149c759bda9";
+const DATA_DIGEST: &str = "69a110802e0b";
 
 #[test]
 fn every_example_has_its_version() {
