@@ -22,9 +22,11 @@ inputs:
   baseline:
     description: Fail only on what this commit, image, SBOM or JSON report lacks. For a pull request, pass its base commit
   job-summary: {description: "Write the fix plan, and the changes since the baseline, to the job summary", default: "true"}
+  url:
+    description: URL of the kedge node that serves kedgectl. Required unless kedgectl is installed or archive is set
   archive:
-    description: URL of your kedge release archive (.tar.gz). Required unless kedgectl is installed
-  sha256: {description: "SHA-256 of the archive, to verify the download"}
+    description: URL of your kedge release archive (.tar.gz), if you have no node
+  sha256: {description: "SHA-256 of the node's kedgectl or of the archive, to verify the download"}
 outputs:
   sarif: {description: "Path of the SARIF report", value: "${{ steps.scan.outputs.sarif }}"}
   json: {description: "Path of the JSON report", value: "${{ steps.scan.outputs.json }}"}
@@ -66,6 +68,7 @@ runs:
         INPUT_REGISTRY_PASSWORD: ${{ inputs.registry-password }}
         INPUT_ALLOW_INCOMPLETE: ${{ inputs.allow-incomplete }}
         INPUT_JOB_SUMMARY: ${{ inputs.job-summary }}
+        INPUT_URL: ${{ inputs.url }}
         INPUT_ARCHIVE: ${{ inputs.archive }}
         INPUT_SHA256: ${{ inputs.sha256 }}
     # A separate step, because actions/cache saves nothing when the gate fails the job.

@@ -2,8 +2,9 @@
 parameters:
   - {name: image, type: string}
   - {name: failOn, type: string, default: high}
-  - {name: archive, type: string} # URL of your kedge release archive (.tar.gz)
-  - {name: sha256, type: string, default: ""} # of the archive, to verify the download
+  - {name: url, type: string, default: ""} # URL of the node that serves kedgectl
+  - {name: archive, type: string, default: ""} # without a node: URL of a release archive (.tar.gz)
+  - {name: sha256, type: string, default: ""} # of the node's kedgectl or of the archive, to verify the download
 steps:
   - task: Cache@2
     inputs: {key: 'kedge-db | "$(Build.BuildId)"', restoreKeys: kedge-db, path: $(Pipeline.Workspace)/kedge}
@@ -11,9 +12,17 @@ steps:
       set -euo pipefail
       mkdir -p "$AGENT_TEMPDIRECTORY/kedge"
       archive=$AGENT_TEMPDIRECTORY/kedge.tar.gz
-      curl --fail --silent --show-error --location "$KEDGE_ARCHIVE" --output "$archive"
-      if [ -n "${KEDGE_SHA256:-}" ]; then echo "$KEDGE_SHA256  $archive" | sha256sum --check; fi
-      tar -xzf "$archive" -C "$AGENT_TEMPDIRECTORY/kedge" --strip-components=2 --wildcards '*/bin/kedgectl'
+      if [ -n "${KEDGE_ARCHIVE:-}" ]; then
+        curl --fail --silent --show-error --location "$KEDGE_ARCHIVE" --output "$archive"
+        if [ -n "${KEDGE_SHA256:-}" ]; then echo "$KEDGE_SHA256  $archive" | sha256sum --check; fi
+        tar -xzf "$archive" -C "$AGENT_TEMPDIRECTORY/kedge" --strip-components=2 --wildcards '*/bin/kedgectl'
+      else
+        : "${KEDGE_URL:?set the parameter url or archive}"
+        case $(uname -m) in aarch64 | arm64) architecture=arm64 ;; *) architecture=amd64 ;; esac
+        curl --fail --silent --show-error "${KEDGE_URL%/}/v2/system/anchorectl?operating_system=linux&architecture=$architecture" --output "$archive"
+        tar -xzf "$archive" -C "$AGENT_TEMPDIRECTORY/kedge"
+        if [ -n "${KEDGE_SHA256:-}" ]; then echo "$KEDGE_SHA256  $AGENT_TEMPDIRECTORY/kedge/kedgectl" | sha256sum --check; fi
+      fi
       export PATH="$AGENT_TEMPDIRECTORY/kedge:$PATH"
       # A scan fetches its own data, unless the database is from `db update` or kedgectl is older than 0.11.
       case "$(kedgectl scan --help) $(kedgectl db status --progress plain 2>&1 || true)" in
@@ -23,6 +32,7 @@ steps:
       kedgectl scan "$KEDGE_IMAGE" --prefer-docker --fail-on "$KEDGE_FAIL_ON" -o table -o junit=kedge.xml
     displayName: kedge scan
     env:
+      KEDGE_URL: ${{ parameters.url }}
       KEDGE_ARCHIVE: ${{ parameters.archive }}
       KEDGE_SHA256: ${{ parameters.sha256 }}
       KEDGE_IMAGE: ${{ parameters.image }}

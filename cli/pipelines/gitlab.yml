@@ -3,8 +3,9 @@
 #   include:
 #     - {project: YOUR_GROUP/kedge, ref: COMMIT, file: cli/pipelines/gitlab.yml}
 #   kedge:
-#     variables: {KEDGE_ARCHIVE: URL_OF_YOUR_RELEASE_ARCHIVE}
+#     variables: {KEDGE_URL: URL_OF_YOUR_NODE}
 #
+# kedgectl comes from the node. Without a node, set KEDGE_ARCHIVE to the URL of a release archive.
 # With KEDGE_BASELINE, the job fails only on new findings: see docs/guides/ci.md.
 kedge:
   stage: test
@@ -22,10 +23,19 @@ kedge:
     paths: [.kedge/db, .kedge/layers]
     when: always # also when the gate fails
   before_script:
-    - test -n "$KEDGE_ARCHIVE" || { echo "set KEDGE_ARCHIVE to the URL of your kedge release archive" >&2; exit 64; }
-    - curl --fail --silent --show-error --location "$KEDGE_ARCHIVE" --output kedge.tar.gz
-    - if [ -n "$KEDGE_SHA256" ]; then echo "$KEDGE_SHA256  kedge.tar.gz" | sha256sum --check; fi
-    - mkdir -p .kedge && tar -xzf kedge.tar.gz -C .kedge --strip-components=2 --wildcards '*/bin/kedgectl'
+    - test -n "$KEDGE_ARCHIVE$KEDGE_URL" || { echo "set KEDGE_URL to the URL of your node, or KEDGE_ARCHIVE to that of a release archive" >&2; exit 64; }
+    - mkdir -p .kedge
+    - |
+      if [ -n "$KEDGE_ARCHIVE" ]; then
+        curl --fail --silent --show-error --location "$KEDGE_ARCHIVE" --output kedge.tar.gz
+        if [ -n "$KEDGE_SHA256" ]; then echo "$KEDGE_SHA256  kedge.tar.gz" | sha256sum --check; fi
+        tar -xzf kedge.tar.gz -C .kedge --strip-components=2 --wildcards '*/bin/kedgectl'
+      else
+        case $(uname -m) in aarch64 | arm64) architecture=arm64 ;; *) architecture=amd64 ;; esac
+        curl --fail --silent --show-error "${KEDGE_URL%/}/v2/system/anchorectl?operating_system=linux&architecture=$architecture" --output kedge.tar.gz
+        tar -xzf kedge.tar.gz -C .kedge
+        if [ -n "$KEDGE_SHA256" ]; then echo "$KEDGE_SHA256  .kedge/kedgectl" | sha256sum --check; fi
+      fi
     - export PATH="$PWD/.kedge:$PATH"
   script:
     - |

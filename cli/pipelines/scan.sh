@@ -35,8 +35,15 @@ if [ -z "$target" ]; then
   target=dir:.
 fi
 
-if ! command -v kedgectl >/dev/null; then
-  [ -n "${INPUT_ARCHIVE:-}" ] || fail "kedgectl is not installed; set archive to the URL of your kedge release archive"
+if ! command -v kedgectl >/dev/null && [ -n "${INPUT_URL:-}" ] && [ -z "${INPUT_ARCHIVE:-}" ]; then
+  case $(uname -m) in aarch64 | arm64) architecture=arm64 ;; *) architecture=amd64 ;; esac
+  curl --fail --silent --show-error --output "$folder/kedge.tar.gz" \
+    "${INPUT_URL%/}/v2/system/anchorectl?operating_system=linux&architecture=$architecture"
+  tar -xzf "$folder/kedge.tar.gz" -C "$folder"
+  if [ -n "${INPUT_SHA256:-}" ]; then echo "$INPUT_SHA256  $folder/kedgectl" | sha256sum --check --quiet; fi
+  PATH=$folder:$PATH
+elif ! command -v kedgectl >/dev/null; then
+  [ -n "${INPUT_ARCHIVE:-}" ] || fail "kedgectl is not installed; set url to the URL of your node, or archive to that of a release archive"
   curl --fail --silent --show-error --location "$INPUT_ARCHIVE" --output "$folder/kedge.tar.gz"
   if [ -n "${INPUT_SHA256:-}" ]; then echo "$INPUT_SHA256  $folder/kedge.tar.gz" | sha256sum --check --quiet; fi
   tar -xzf "$folder/kedge.tar.gz" -C "$folder" --strip-components=2 --wildcards '*/bin/kedgectl'

@@ -5,6 +5,7 @@ use crate::exit::Failure;
 use kedge_egress::{PROXY_VARIABLES, ProxyConfig, ProxyVariables};
 use std::path::PathBuf;
 
+pub(crate) const CHECK_DETAILS: &str = "ANCHORECTL_CHECK_DETAILS";
 pub(crate) const FAIL_BASED_ON_RESULTS: &str = "ANCHORECTL_FAIL_BASED_ON_RESULTS";
 pub(crate) const COSIGN_PASSWORD: &str = "COSIGN_PASSWORD";
 
@@ -25,6 +26,7 @@ pub(crate) const TABLE: &[(&str, &str)] = &[
     ("ANCHORECTL_PASSWORD", "fallback for KEDGE_PASSWORD"),
     ("ANCHORECTL_ACCOUNT", "fallback for KEDGE_ACCOUNT"),
     (FAIL_BASED_ON_RESULTS, "if true, same as --gate for image, source and application checks"),
+    (CHECK_DETAILS, "'findings' selects details.findings in the JSON of 'anchorectl image check'"),
     ("KEDGE_DB_DIR", "directory of the local vulnerability database"),
     ("KEDGE_LAYER_CACHE", "directory of the layer cache (same as --layer-cache)"),
     ("KEDGE_NO_LAYER_CACHE", "read every layer (same as --no-layer-cache)"),
@@ -45,6 +47,8 @@ pub(crate) const TABLE: &[(&str, &str)] = &[
     ("ANCHORECTL_REGISTRY_PASSWORD", "fallback for KEDGE_REGISTRY_PASSWORD"),
     ("KEDGE_USER_PASSWORD", "new password for 'user add' and 'user set-password'"),
     ("ANCHORECTL_USER_PASSWORD", "fallback for KEDGE_USER_PASSWORD"),
+    ("ANCHORE_PASSWORD", "password or API key that 'migrate' uses for Anchore"),
+    ("CS_DEFAULT_BRANCH_IMAGE", "image of the default branch, for '-o gitlab'"),
     ("KEDGE_BACKUP_PASSPHRASE", "passphrase for 'system backup', 'verify' and 'restore'"),
     (COSIGN_PASSWORD, "password of the private key for 'attest'"),
     ("DOCKER_CONFIG", "directory of Docker's config.json, read for registry credentials"),

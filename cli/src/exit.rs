@@ -35,7 +35,7 @@ impl Exit {
         (Self::Error, "error, or a gate could not be evaluated because data is missing"),
         (
             Self::GateFailed,
-            "gate failed: --fail-on, --fail-on-kev, --fail-on-policy, --gate, verify",
+            "gate failed: --fail-on, --fail-on-kev, --fail-on-policy, --gate, verify; or drift in config apply",
         ),
         (Self::NotFound, "not found"),
         (Self::Auth, "not logged in, invalid credentials, or permission denied"),

@@ -67,3 +67,15 @@ pub(crate) const REPAIR_SYNC_WAIT: std::time::Duration = std::time::Duration::fr
 
 /// How often a repair checks whether that sync has ended.
 pub(crate) const REPAIR_SYNC_POLL_INTERVAL: std::time::Duration = std::time::Duration::from_secs(1);
+
+/// Maximum size of a file of `config apply`. It fits several policies of the largest size.
+pub(crate) const RESOURCE_FILE_BYTES_MAX: u64 = 32 << 20;
+
+/// Maximum files of `config apply`. An export has one for each user, policy and watch.
+pub(crate) const RESOURCE_FILES_MAX: usize = 200_000;
+
+/// Maximum depth of their directories, which also ends a loop of links. An export has three levels.
+pub(crate) const RESOURCE_DEPTH_MAX: usize = 16;
+
+/// Problems of those files that are printed; the rest are counted.
+pub(crate) const PROBLEMS_SHOWN: usize = 100;

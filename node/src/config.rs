@@ -247,8 +247,28 @@ fn parse(place: &str, text: &str) -> Result<Config, ConfigError> {
     toml::from_str(text).map_err(|fault| {
         let line = fault.span().map_or(1, |span| text[..span.start].matches('\n').count() + 1);
         let message = fault.message().to_owned();
-        error(format!("{place}, line {line}"), message.clone(), suggestion(&message))
+        let hint = anchore_hint(text).unwrap_or_else(|| suggestion(&message));
+        error(format!("{place}, line {line}"), message, hint)
     })
+}
+
+/// Returns a hint for a file with the settings of Anchore's `config.yaml`.
+fn anchore_hint(text: &str) -> Option<String> {
+    const ECR_ROLE: &str = "allow_awsecr_iam_auto";
+
+    let is_key = |c: char| c.is_ascii_alphanumeric() || c == '_';
+    let mut before_tables = text.lines().take_while(|line| !line.starts_with('['));
+    let is_yaml =
+        |line: &str| line.starts_with(is_key) && line.trim_start_matches(is_key).starts_with(':');
+
+    if text.lines().any(|line| line.starts_with(ECR_ROLE) && is_yaml(line))
+        || before_tables.clone().any(|line| line.starts_with(ECR_ROLE))
+    {
+        return Some(format!(
+            "the file is TOML; write `{ECR_ROLE} = true` in the table `[work.registries]`"
+        ));
+    }
+    before_tables.any(is_yaml).then(|| "the file is TOML, not YAML; write `key = value`".to_owned())
 }
 
 /// Derives a "did you mean" hint from serde's "unknown field `x`, expected one of `a`, `b`".

@@ -72,6 +72,18 @@ impl Client {
         Self { retries: 0, ..self.clone() }
     }
 
+    /// Returns a copy of the client that retries at least this often.
+    #[must_use]
+    pub fn with_retries(&self, retries: u32) -> Self {
+        Self { retries: self.retries.max(retries), ..self.clone() }
+    }
+
+    /// Returns a copy of the client that acts in an account, or in the user's own for an empty name.
+    #[must_use]
+    pub fn in_account(&self, account: &str) -> Self {
+        Self { account: (!account.is_empty()).then(|| account.to_owned()), ..self.clone() }
+    }
+
     /// Returns the address of the node that responded last, for messages.
     #[must_use]
     pub fn node(&self) -> &str {

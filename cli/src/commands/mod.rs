@@ -17,6 +17,7 @@ pub(crate) mod audit;
 mod catalogers;
 mod classifiers;
 pub(crate) mod cluster;
+pub(crate) mod config;
 mod contents;
 pub(crate) mod context;
 pub(crate) mod correction;
@@ -39,6 +40,7 @@ pub(crate) mod job;
 pub(crate) mod key;
 pub(crate) mod lifecycle;
 pub(crate) mod login;
+pub(crate) mod migrate;
 pub(crate) mod notification;
 pub(crate) mod package;
 pub(crate) mod parameter;
@@ -178,6 +180,9 @@ pub(crate) enum Command {
     Cluster(cluster::ClusterCommand),
     #[command(subcommand)]
     System(system::SystemCommand),
+    #[command(subcommand)]
+    Config(config::ConfigCommand),
+    Migrate(migrate::MigrateArgs),
     Doctor(doctor::DoctorArgs),
     #[command(subcommand)]
     Install(install::InstallCommand),
@@ -257,6 +262,8 @@ pub(crate) async fn run(session: &Session, command: Command) -> Result<Exit, Fai
         Command::Audit(command) => audit::run(session, command).await,
         Command::Cluster(command) => cluster::run(session, command).await,
         Command::System(command) => system::run(session, command).await,
+        Command::Config(command) => config::run(session, command).await,
+        Command::Migrate(args) => migrate::run(session, args).await,
         Command::Doctor(args) => doctor::run(session, &args).await,
         Command::Install(command) => install::run(session, command).await,
         Command::Version(output) => show_version(session, &output),

@@ -39,6 +39,7 @@ pub(crate) enum SbomCommand {
     ///
     /// Requires a login. An SBOM with the same name and version is replaced. To list, check or
     /// delete uploaded SBOMs, use 'kedgectl source' with NAME@VERSION.
+    #[command(alias = "add")]
     Upload(UploadArgs),
     /// List the package catalogers and the files that they read
     ///

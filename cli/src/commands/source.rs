@@ -107,7 +107,11 @@ pub(crate) struct AddArgs {
 #[derive(Debug, Args)]
 pub(crate) struct UploadArgs {
     /// SBOM in any supported format, or - for standard input
-    file: PathBuf,
+    #[arg(required_unless_present = "from")]
+    file: Option<PathBuf>,
+    /// Instead of FILE: an SBOM, or a directory or other target to generate one for
+    #[arg(long, value_name = "TARGET", conflicts_with = "file")]
+    from: Option<String>,
     /// Name of the product that the SBOM describes
     #[arg(long, value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
     name: String,
@@ -297,19 +301,7 @@ async fn add(session: &Session, client: &Client, args: AddArgs) -> Result<(), Fa
         revision,
         ..SourceImportMetadata::default()
     };
-    let sbom = match target::locate(&args.from)? {
-        ResolvedTarget::Sbom(path, _) => input::document(&path)?,
-        content @ ResolvedTarget::Content(_) => {
-            let content = target::open(session.ui, content, &FLAGS).await?;
-            // Reject an unrecognized file, because its empty SBOM would pass every gate.
-            if content.notes.iter().any(|note| note.code == target::NOT_RECOGNIZED) {
-                let what = format!("{} is not an SBOM, package list or known program", args.from);
-                let hint = format!("to read it as an SBOM anyway, use --from sbom:{}", args.from);
-                return Err(Failure::error(what).code(target::NOT_RECOGNIZED).hint(hint));
-            }
-            kedge_sbom::native::to_bytes(&content.sbom)
-        }
-    };
+    let sbom = sbom_of(session, &args.from).await?;
     let added = import(session, client, &request, sbom, args.vex.as_deref()).await?;
     let source = Artifact::Source(added.source.uuid.clone());
     if let Some(names) = &args.application {
@@ -321,6 +313,22 @@ async fn add(session: &Session, client: &Client, args: AddArgs) -> Result<(), Fa
     documents::get(session, client, &source, "", &args.get).await
 }
 
+/// Reads the SBOM that `--from` names, or generates one for the target.
+async fn sbom_of(session: &Session, from: &str) -> Result<Vec<u8>, Failure> {
+    let content = match target::locate(from)? {
+        ResolvedTarget::Sbom(path, _) => return input::document(&path),
+        content @ ResolvedTarget::Content(_) => target::open(session.ui, content, &FLAGS).await?,
+    };
+
+    // Reject an unrecognized file, because its empty SBOM would pass every gate.
+    if content.notes.iter().any(|note| note.code == target::NOT_RECOGNIZED) {
+        let what = format!("{from} is not an SBOM, package list or known program");
+        let hint = format!("to read it as an SBOM anyway, use --from sbom:{from}");
+        return Err(Failure::error(what).code(target::NOT_RECOGNIZED).hint(hint));
+    }
+    Ok(kedge_sbom::native::to_bytes(&content.sbom))
+}
+
 /// Uploads an SBOM as a source without a host.
 pub(crate) async fn upload(session: &Session, args: UploadArgs) -> Result<Exit, Failure> {
     let client = session.client()?;
@@ -329,7 +337,10 @@ pub(crate) async fn upload(session: &Session, args: UploadArgs) -> Result<Exit, 
         revision: args.version,
         ..SourceImportMetadata::default()
     };
-    let sbom = input::document(&args.file)?;
+    let sbom = match &args.file {
+        Some(file) => input::document(file)?,
+        None => sbom_of(session, args.from.as_deref().unwrap_or_default()).await?,
+    };
     let added = import(session, &client, &request, sbom, args.vex.as_deref()).await?;
     if args.vex.is_some() {
         session.ui.note("the VEX document applies to the whole account; see 'kedgectl vex list'");

@@ -120,7 +120,10 @@ async fn wait(session: &Session, args: &WaitArgs) -> Result<(), Failure> {
 }
 
 /// Returns `None` if the node is ready, and an error if waiting cannot help.
-async fn why_not_ready(client: &Client, needs_feeds: bool) -> Result<Option<String>, Failure> {
+pub(crate) async fn why_not_ready(
+    client: &Client,
+    needs_feeds: bool,
+) -> Result<Option<String>, Failure> {
     if let Err(error) = client.send(Readyz {}).await {
         return Ok(Some(Failure::from(error).message));
     }

@@ -60,7 +60,7 @@ pub(crate) const GROUPS: [(&str, &[&str]); 8] = [
         ],
     ),
     ("Access control", &["account", "user", "role", "group", "key", "sso", "session", "audit"]),
-    ("Operations", &["cluster", "system", "job", "doctor", "install"]),
+    ("Operations", &["cluster", "system", "config", "migrate", "job", "doctor", "install"]),
     ("Other", &["version", "completion", "help"]),
 ];
 

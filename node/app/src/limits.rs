@@ -389,3 +389,6 @@ pub(crate) const CORRECTION_COUNTS_TIMEOUT: Duration = Duration::from_secs(2);
 pub(crate) const BUILD_PREVIEW_NAMES_MAX: usize = 20;
 /// Repositories that a preview of a decision names. It counts all of them.
 pub(crate) const PREVIEW_REPOSITORIES_MAX: usize = 1_000;
+
+/// Maximum size of a served client, which is read into memory. A debug build has 400 MB.
+pub(crate) const CLIENT_BYTES_MAX: u64 = 1 << 30;

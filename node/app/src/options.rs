@@ -25,6 +25,8 @@ pub struct Options {
     /// Whether `base_url` is configured, and is neither loopback nor a Kubernetes Service.
     #[serde(skip)]
     pub is_base_url_public: bool,
+    /// Directory with `kedgectl` for other platforms, such as `darwin-arm64/kedgectl`.
+    pub clients_dir: String,
     pub harbor: HarborOptions,
     /// A warning about this node's configuration, shown in its status.
     #[serde(skip)]
@@ -89,6 +91,7 @@ impl Default for Options {
             base_url: "http://127.0.0.1:8228".to_owned(),
             is_base_url_guessed: false,
             is_base_url_public: false,
+            clients_dir: String::new(),
             harbor: HarborOptions::default(),
             notice: String::new(),
             settings: String::new(),

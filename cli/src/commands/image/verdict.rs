@@ -8,6 +8,7 @@ use crate::anchorectl;
 use crate::commands::fix::{self, PlanFlags};
 use crate::commands::policy;
 use crate::commands::scan::render::action_cell;
+use crate::environment;
 use crate::exit::{Exit, Failure};
 use crate::not_checked::{AllowedGaps, from_api, repeats_gap};
 use crate::output::list::{Column, ListOutput, column, whole, wide, wraps};
@@ -209,7 +210,7 @@ fn write(
     if output.is_anchorectl_text() {
         session.out.print(anchorectl_text(evaluation, result).as_bytes())?;
     } else if anchorectl::is_invoked() {
-        output = output.with_anchorectl_json(&anchorectl_json(image, evaluation))?;
+        output = output.with_anchorectl_json(&anchorectl_json(image, evaluation)?)?;
     }
     if args.history {
         output.list(
@@ -247,8 +248,18 @@ fn anchorectl_text(evaluation: &PolicyEvaluation, result: &PolicyEvaluationResul
     )
 }
 
-/// In AnchoreCTL's JSON, `details` is the list of findings, and their fields have other names.
-fn anchorectl_json(image: &AnchoreImage, evaluation: &PolicyEvaluation) -> Value {
+/// AnchoreCTL 5.27 prints the API's `details.findings`. For DefectDojo, `details` is the list of
+/// findings, and their fields have other names.
+fn anchorectl_json(image: &AnchoreImage, evaluation: &PolicyEvaluation) -> Result<Value, Failure> {
+    match environment::get(environment::CHECK_DETAILS).as_deref() {
+        Some("findings") => return Ok(json!(evaluation)),
+        Some("list") | None => {}
+        Some(other) => {
+            let name = environment::CHECK_DETAILS;
+            return Err(Failure::usage(format!("{name} is '{other}'; expected findings or list")));
+        }
+    }
+
     let detail = |finding: &PolicyEvaluationFinding| {
         let mut row = json!(finding);
         row["description"] = json!(finding.message);
@@ -262,7 +273,7 @@ fn anchorectl_json(image: &AnchoreImage, evaluation: &PolicyEvaluation) -> Value
     for (index, result) in evaluation.evaluations.iter().enumerate() {
         document["evaluations"][index]["details"] = findings(result).iter().map(detail).collect();
     }
-    document
+    Ok(document)
 }
 
 /// Returns the gaps of a verdict. Nodes that run the first kedge release report gaps only as

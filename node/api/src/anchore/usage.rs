@@ -1,7 +1,7 @@
 //! Usage statistics, resource limits and deployment history.
 
 use crate::operation::Raw;
-use crate::routes::Access::{AnyUser, InSystem};
+use crate::routes::Access::{AnyUser, InSystem, Open};
 use crate::routes::{ApiFamily, Reads};
 use kedge_artifact::time::Timestamp;
 use kedge_model::permission::Permission;
@@ -26,8 +26,8 @@ operations! {
     GetStigEntitlement: GET "/v2/system/stig-entitlement", AnyUser => FeatureList,
         .reads(Reads::Node);
 
-    /// Not available: kedge does not distribute anchorectl; use kedgectl instead
-    GetAnchorectl: GET "/v2/system/anchorectl", AnyUser,
+    /// Download kedgectl under the name anchorectl, as a .tar.gz, or as a .zip for Windows
+    GetAnchorectl: GET "/v2/system/anchorectl", Open,
         query: AnchorectlQuery => Raw,
         .produces("application/octet-stream").reads(Reads::Node);
 }
@@ -132,10 +132,10 @@ pub enum Architecture {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(IntoParams))]
 pub struct AnchorectlQuery {
-    /// Target operating system. Has no effect, because kedge does not distribute anchorectl.
+    /// Target operating system.
     #[cfg_attr(test, param(inline))]
     pub operating_system: OperatingSystem,
-    /// Target CPU architecture. Has no effect, because kedge does not distribute anchorectl.
+    /// Target CPU architecture.
     #[cfg_attr(test, param(inline))]
     pub architecture: Architecture,
 }

@@ -11,6 +11,7 @@ pub mod audit;
 pub mod backup;
 pub mod builds;
 pub mod changes;
+pub mod clients;
 pub mod cluster;
 pub mod decisions;
 pub mod exceptions;
@@ -79,6 +80,7 @@ join_operations!(
     policies,
     signatures,
     jobs,
+    clients,
     cluster,
     backup,
     repairs,

@@ -3,6 +3,8 @@
 //! An analyzed tag has implicit subscriptions, which `kedge_state::subscription` defines. The API
 //! contract requires a list in the response even for a single subscription.
 
+mod alerts;
+
 use crate::Context;
 use crate::assets::repositories::{self, WatchUpdate};
 use crate::error::AppError;
@@ -184,6 +186,13 @@ async fn list_subscriptions(
     ListSubscriptions { query }: ListSubscriptions,
 ) -> Result<Vec<Subscription>, AppError> {
     let ListSubscriptionsQuery { subscription_key, subscription_type } = query;
+    if subscription_type.as_deref() == Some(alerts::TYPE) {
+        return Ok(subscription_key
+            .iter()
+            .map(|key| alerts::subscription(cx, caller, key))
+            .collect());
+    }
+
     let kind = subscription_type.as_deref().map(parse_kind).transpose()?;
     let account = caller.account.clone();
     let found = if let Some(key) = &subscription_key {
@@ -218,6 +227,10 @@ async fn get_subscription(
     caller: &Identity,
     GetSubscription { subscription_id: id }: GetSubscription,
 ) -> Result<Vec<Subscription>, AppError> {
+    if let Some(key) = alerts::key_of(&id) {
+        return Ok(vec![alerts::subscription(cx, caller, &key)]);
+    }
+
     let Some((kind, place)) = parse_id(&id) else { return Ok(Vec::new()) };
     let account = &caller.account;
     let found = cx.handle().read(|view| subscription::of_place(view, account, kind, &place))?;
@@ -231,6 +244,10 @@ async fn add_subscription(
     AddSubscription { body }: AddSubscription,
 ) -> Result<Vec<Subscription>, AppError> {
     let SubscriptionRequest { subscription_key, subscription_value, subscription_type } = body;
+    if subscription_type == alerts::TYPE {
+        return Ok(vec![alerts::subscription(cx, caller, &subscription_key)]);
+    }
+
     let kind = parse_kind(&subscription_type)?;
     let place = parse_key(kind, &subscription_key)?;
     let follows_tags = parse_value(kind, subscription_value.as_deref())?.unwrap_or_default();
@@ -248,6 +265,15 @@ async fn update_subscription(
     UpdateSubscription { subscription_id: id, body }: UpdateSubscription,
 ) -> Result<Vec<Subscription>, AppError> {
     let SubscriptionUpdate { subscription_value, active } = body;
+    if let Some(key) = alerts::key_of(&id) {
+        let subscription = alerts::subscription(cx, caller, &key);
+        return if active == Some(false) {
+            Err(alerts::always_on())
+        } else {
+            Ok(vec![subscription])
+        };
+    }
+
     let (kind, place) = parse_id(&id).ok_or_else(not_found)?;
     let account = caller.account.clone();
     let stored = cx.handle().read(|view| subscription::of_place(view, &account, kind, &place))?;
@@ -281,6 +307,10 @@ async fn delete_subscription(
     caller: &Identity,
     DeleteSubscription { subscription_id: id }: DeleteSubscription,
 ) -> Result<(), AppError> {
+    if alerts::key_of(&id).is_some() {
+        return Err(alerts::always_on());
+    }
+
     let (kind, place) = parse_id(&id).ok_or_else(not_found)?;
     let account = caller.account.clone();
     cx.change(caller.caller(), Change::Delete { account, kind, place }).await?;
@@ -349,8 +379,8 @@ mod tests {
             assert_eq!(parse_value(kind, Some(text)).unwrap_err().status(), 400);
         }
         assert_eq!(
-            parse_kind("alerts").unwrap_err().to_string(),
-            "alerts is not a supported subscription type"
+            parse_kind("builds").unwrap_err().to_string(),
+            "builds is not a supported subscription type"
         );
     }
 }

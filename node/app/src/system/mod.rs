@@ -5,6 +5,7 @@
 //! `feeds` syncs vulnerability data, and `generations` controls which version is active.
 
 mod backup;
+mod clients;
 mod cluster;
 pub(crate) mod diagnosis;
 mod feeds;
@@ -36,6 +37,7 @@ type CachedStatistics = Option<(Instant, Arc<status::Statistics>)>;
 
 #[derive(Default)]
 pub(crate) struct State {
+    clients: clients::Cache,
     draining: AtomicBool,
     leases: leases::State,
     probes: probes::Probes,
@@ -53,6 +55,7 @@ pub(crate) fn start(cx: &Context) {
 pub(crate) fn handlers() -> Vec<Handler> {
     let modules = [
         backup::handlers().into_vec(),
+        clients::handlers().into_vec(),
         cluster::handlers().into_vec(),
         feeds::anchore::handlers().into_vec(),
         feeds::kedge::handlers().into_vec(),

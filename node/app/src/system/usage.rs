@@ -2,12 +2,12 @@
 
 use crate::Context;
 use crate::error::AppError;
-use crate::handler::{Handlers, Response};
+use crate::handler::Handlers;
 use crate::identity::{Identity, Need};
 use kedge_api::anchore::usage::{
-    AnchorectlQuery, DeploymentHistory, DeploymentHistoryList, Feature, FeatureList, GetAnchorectl,
-    GetDeploymentHistory, GetResourceLimits, GetStigEntitlement, GetSystemStatistics, Operations,
-    SystemResourceLimit, SystemResourceLimitsList, SystemStatistics, SystemStatisticsList,
+    DeploymentHistory, DeploymentHistoryList, Feature, FeatureList, GetDeploymentHistory,
+    GetResourceLimits, GetStigEntitlement, GetSystemStatistics, Operations, SystemResourceLimit,
+    SystemResourceLimitsList, SystemStatistics, SystemStatisticsList,
 };
 use kedge_artifact::time::Timestamp;
 use kedge_model::image::AnalysisState;
@@ -22,7 +22,7 @@ pub(crate) fn handlers() -> Handlers<Operations> {
         .add(get_resource_limits)
         .add(get_deployment_history)
         .add(get_stig_entitlement)
-        .add(get_anchorectl)
+        .add_http(super::clients::get_anchorectl)
 }
 
 #[derive(Default)]
@@ -151,14 +151,4 @@ async fn get_stig_entitlement(
     let items = [("static_stig", true), ("runtime_stig", false)];
     let feature = |(name, enabled): (&str, bool)| Feature { name: name.to_owned(), enabled };
     Ok(FeatureList { items: items.into_iter().map(feature).collect() })
-}
-
-async fn get_anchorectl(
-    _: &Context,
-    _: &Identity,
-    GetAnchorectl { query }: GetAnchorectl,
-) -> Result<Response, AppError> {
-    let AnchorectlQuery { operating_system: _, architecture: _ } = query;
-    let text = "anchorectl is not distributed with kedge; use kedgectl instead";
-    Err(AppError::not_found("program_not_found", text))
 }

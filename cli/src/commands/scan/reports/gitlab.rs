@@ -3,6 +3,7 @@
 
 use super::occurrences::Occurrence;
 use super::{Entry, Report, VERSION, advice, fingerprint, is_address};
+use crate::environment;
 use crate::text;
 use kedge_artifact::advisory::SeverityRank;
 use serde_json::{Value, json};
@@ -57,7 +58,7 @@ fn vulnerability(occurrence: &Occurrence<'_>, scan: &Report<'_>) -> Value {
         "package": {"name": finding.package_name},
         "version": finding.package_version
     });
-    let location = match scan.is_image {
+    let mut location = match scan.is_image {
         true => json!({
             "dependency": dependency,
             "operating_system": scan.distro.as_deref().unwrap_or("unknown"),
@@ -65,6 +66,12 @@ fn vulnerability(occurrence: &Occurrence<'_>, scan: &Report<'_>) -> Value {
         }),
         false => json!({"file": scan.file(occurrence.path), "dependency": dependency}),
     };
+
+    // GitLab uses it to recognize a finding of the default branch under another image name.
+    if let Some(image) = environment::get("CS_DEFAULT_BRANCH_IMAGE").filter(|_| scan.is_image) {
+        location["default_branch_image"] = image.into();
+    }
+
     let links = finding.links.iter().filter(|url| is_address(url));
     let links: Vec<Value> = links.take(LINKS_MAX).map(|url| json!({"url": url})).collect();
     json!({

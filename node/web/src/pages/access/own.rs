@@ -6,6 +6,7 @@ use futures::join;
 use kedge_api::anchore::keys::{ApiKeyPatch, ApiKeyStatus, DeleteApiKey, PatchApiKey};
 use kedge_api::anchore::roles::ListRoles;
 use kedge_api::anchore::users::{GetUser, Secret};
+use kedge_api::kedge::clients::ListClients;
 use kedge_api::kedge::keys::{CreateKey, KeyRequest, KeysQuery, ListKeys};
 use kedge_api::kedge::sessions::{EndOneSession, ListSessions, SessionsQuery};
 use minijinja::value::Serde;
@@ -16,14 +17,16 @@ pub(super) const NEW_KEY: &str = "new-key";
 
 pub(crate) async fn show(visit: Visit) -> Content {
     let made = new_key(&visit, None).await;
-    let (user, sessions, keys, roles) = join!(
+    let (user, sessions, keys, roles, clients) = join!(
         visit.client.call(GetUser {}),
         visit.client.call(ListSessions { query: SessionsQuery::default() }),
         visit.client.call(ListKeys { query: KeysQuery::default() }),
         visit.client.call(ListRoles {}),
+        visit.client.call(ListClients {}),
     );
     Ok(context! {
         made,
+        clients => Serde(clients.unwrap_or_default().clients),
         user => Serde(user?),
         sessions => Serde(sessions?.sessions),
         keys => Serde(keys?.keys),

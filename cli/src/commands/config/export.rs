@@ -1,0 +1,130 @@
+//! Writes resources to a directory, one file for each.
+
+use super::files::Document;
+use super::kinds::Kind;
+use super::node::State;
+use super::plan;
+use super::resource::{Key, Resource};
+use crate::exit::Failure;
+use kedge_artifact::digest::Digest;
+use kedge_fetch::Draft;
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::Write;
+use std::path::{Path, PathBuf};
+
+/// Longer names are cut. File systems allow 255 bytes.
+const FILE_NAME_CHARS_MAX: usize = 100;
+
+const FILE_MODE: u32 = 0o644;
+
+/// Makes the directory match the node, and returns the number of files that changed. Objects stay
+/// in their files and keep their references to secrets.
+pub(super) fn write(root: &Path, existing: &[Resource], state: &State) -> Result<usize, Failure> {
+    let mut files: BTreeMap<PathBuf, Vec<Resource>> = BTreeMap::new();
+    let mut changed = BTreeSet::new();
+
+    for old in existing {
+        let file = files.entry(old.origin.path.clone()).or_default();
+        match state.resources.get(&old.key) {
+            Some(new) if plan::differences(old, new).is_empty() => file.push(old.clone()),
+            None if state.unread_accounts.contains(&old.key.account) => file.push(old.clone()),
+            Some(new) => {
+                let secrets = new.secrets.clone().into_iter().chain(old.secrets.clone()).collect();
+                file.push(Resource { secrets, ..new.clone() });
+                changed.insert(old.origin.path.clone());
+            }
+            None => drop(changed.insert(old.origin.path.clone())),
+        }
+    }
+
+    let known: BTreeSet<&Key> = existing.iter().map(|it| &it.key).collect();
+    for new in state.resources.values().filter(|it| !known.contains(&it.key)) {
+        let path = root.join(path_of(&new.key));
+        files.entry(path.clone()).or_default().push(new.clone());
+        changed.insert(path);
+    }
+
+    for path in &changed {
+        write_file(path, &files[path])?;
+    }
+    Ok(changed.len())
+}
+
+/// Writes the resources that the directory does not have yet.
+pub(crate) fn add(
+    root: &Path,
+    existing: &[Resource],
+    resources: Vec<Resource>,
+) -> Result<(), Failure> {
+    let all = resources.into_iter().chain(existing.iter().cloned());
+    let resources = all.map(|it| (it.key.clone(), it)).collect();
+
+    write(root, existing, &State { resources, ..State::default() }).map(drop)
+}
+
+fn path_of(key: &Key) -> PathBuf {
+    let name = file_name(&key.name);
+    let account = Path::new("accounts").join(file_name(&key.account));
+    let directory = key.kind.directory();
+
+    match key.kind {
+        Kind::Account => Path::new(directory).join(name).join("account.yaml"),
+        Kind::TeamRules => account.join(format!("{directory}.yaml")),
+        kind if kind.is_in_account() => account.join(directory).join(format!("{name}.yaml")),
+        _ => Path::new(directory).join(format!("{name}.yaml")),
+    }
+}
+
+/// Returns a name that is safe and distinct on every file system, also one that ignores case.
+fn file_name(name: &str) -> String {
+    let is_safe = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || "-_.@".contains(c);
+    let safe = name.to_ascii_lowercase().replace(|c| !is_safe(c), "_");
+    let safe: String = safe.trim_matches('.').chars().take(FILE_NAME_CHARS_MAX).collect();
+
+    if safe == name { safe } else { format!("{safe}-{}", &Digest::of(name.as_bytes()).hex()[..8]) }
+}
+
+fn write_file(path: &Path, resources: &[Resource]) -> Result<(), Failure> {
+    let failed = |error| Failure::file(path, &error);
+    if resources.is_empty() {
+        return std::fs::remove_file(path).map_err(failed);
+    }
+
+    let documents = resources.iter().map(to_yaml).collect::<Result<Vec<_>, _>>()?;
+    std::fs::create_dir_all(path.parent().unwrap_or(path)).map_err(failed)?;
+
+    let mut draft = Draft::next_to(path, FILE_MODE).map_err(failed)?;
+    draft.file().write_all(documents.join("---\n").as_bytes()).map_err(failed)?;
+    draft.publish().map_err(failed)
+}
+
+fn to_yaml(resource: &Resource) -> Result<String, Failure> {
+    let Key { kind, account, name } = resource.key.clone();
+    let spec = resource.spec.as_object().filter(|spec| !spec.is_empty()).cloned();
+    let document = Document { kind, account, name, spec, secrets: resource.secrets.clone() };
+
+    serde_saphyr::to_string(&document)
+        .map_err(|error| Failure::error(format!("failed to write {}: {error}", resource.key)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::commands::config::files;
+    use crate::commands::config::kinds::role::Role;
+
+    proptest::proptest! {
+        #[test]
+        fn any_name_and_text_are_read_back(
+            name in "[./aA~ :#'\"-]{1,6}|on|null|1\\.10|0x1F",
+            description in "(?s).{0,30}|[ \\n\\t\\r#:a-]{0,200}|[a-z ]{90,200}\\n{0,2}|no|1e3|~|2030-01-01",
+        ) {
+            let directory = tempfile::tempdir().unwrap();
+            let role = Resource::new("", &name, &Role { description, permissions: ["a".into()].into() });
+            add(directory.path(), &[], vec![role.clone()]).unwrap();
+
+            let read = files::read(directory.path()).unwrap();
+            proptest::prop_assert_eq!((&read[0].key, &read[0].spec), (&role.key, &role.spec));
+        }
+    }
+}

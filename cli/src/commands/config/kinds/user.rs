@@ -1,0 +1,206 @@
+//! Users, with their roles and groups.
+
+use super::grant::{self, Grant, Holder};
+use super::{Kind, Mistake, Reference, Settings, Update, mistake, some};
+use crate::commands::config::node::{ADMIN, Node};
+use crate::commands::config::resource::{Key, Resource};
+use crate::exit::Failure;
+use kedge_api::anchore::groups::{
+    AddUserGroupUsers, DeleteUserGroupUsers, ListUserGroups, MemberName, UserGroupUsersPost,
+    UserGroupUsersQuery, UserGroupsQuery,
+};
+use kedge_api::anchore::roles::{DeleteMemberQuery, DeleteRoleUser};
+use kedge_api::anchore::users::{
+    CreateUserCredential, CredentialKind, CredentialRequest, DeleteUser, ListUsers, Secret,
+};
+use kedge_api::kedge::roles::{GrantRequest, GrantRole};
+use kedge_api::kedge::users::{CreateUserWithRole, NewUserRequest};
+use kedge_client::Client;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+
+pub(crate) const PASSWORD: &str = "password";
+const FULL_CONTROL: &str = "full-control";
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(crate) struct User {
+    /// Has every permission in every account.
+    pub(crate) administrator: bool,
+    /// The identity provider that the user logs in through.
+    pub(crate) provider: String,
+    pub(crate) roles: Vec<Grant>,
+    pub(crate) groups: BTreeSet<String>,
+}
+
+impl Settings for User {
+    const KIND: Kind = Kind::User;
+    const SECRETS: &[&str] = &[PASSWORD];
+
+    async fn list(node: &Node, client: &Client, account: &str) -> Result<Vec<Resource>, Failure> {
+        let grants = node.grants().await?;
+
+        let mut resources = Vec::new();
+        for user in client.call(ListUsers { account_name: account.to_owned() }).await? {
+            let groups =
+                grants.groups.iter().filter(|(_, members)| members.contains(&user.username));
+            let mut settings = Self {
+                administrator: account == ADMIN && !user.kedge_limited,
+                provider: user.idp_name.unwrap_or_default(),
+                roles: grants.of(&Holder::User(user.username.clone())),
+                groups: groups.map(|(group, _)| group.name.clone()).collect(),
+            };
+            settings.omit_implied_role();
+
+            let resource = Resource::new(account, &user.username, &settings);
+            let has_password = settings.provider.is_empty() && user.password_last_updated.is_some();
+            resources.push(if has_password { resource.with_secret(PASSWORD) } else { resource });
+        }
+        Ok(resources)
+    }
+
+    async fn put(self, mut update: Update<'_, Self>) -> Result<(), Failure> {
+        let current = update.current.take();
+        if current.is_none() {
+            self.create(&update).await?;
+        } else if let Some(value) = update.secret(PASSWORD) {
+            let body =
+                CredentialRequest { kind: CredentialKind::Password, value, created_at: None };
+            let account_name = update.key.account.clone();
+            update
+                .client
+                .send(CreateUserCredential { account_name, username: update.name(), body })
+                .await?;
+        }
+
+        let current = current.unwrap_or_default();
+        set_roles(update.client, &update.key.name, &current.roles, &self.roles).await?;
+
+        for group in self.groups.symmetric_difference(&current.groups) {
+            set_membership(update.client, &update.key.name, group, self.groups.contains(group))
+                .await?;
+        }
+        Ok(())
+    }
+
+    async fn delete(update: Update<'_, Self>) -> Result<(), Failure> {
+        let account_name = update.key.account.clone();
+        Ok(update.client.send(DeleteUser { account_name, username: update.name() }).await?)
+    }
+
+    fn normalize(&mut self, key: &mut Key) -> Result<(), Mistake> {
+        if self.administrator && key.account != ADMIN {
+            return Err(mistake(
+                "spec.administrator",
+                "only users of the account admin are administrators",
+            ));
+        }
+
+        grant::normalize(&mut self.roles, &key.account)?;
+        self.omit_implied_role();
+        Ok(())
+    }
+
+    async fn check(self, _: &Client, current: Option<&Self>) -> Result<Option<Mistake>, Failure> {
+        let field = match current {
+            Some(current) if current.administrator != self.administrator => "spec.administrator",
+            Some(current) if current.provider != self.provider => "spec.provider",
+            Some(_) | None => return Ok(None),
+        };
+        Ok(Some(mistake(
+            field,
+            "the node has another value, which cannot change; delete the user first",
+        )))
+    }
+
+    fn references(&self, _: &Key) -> Vec<Reference> {
+        let groups = self.groups.iter().map(|name| Reference {
+            field: "spec.groups".to_owned(),
+            key: Key::new(Kind::Group, "", name),
+        });
+        groups.chain(grant::references(&self.roles)).collect()
+    }
+}
+
+impl User {
+    fn omit_implied_role(&mut self) {
+        let implied =
+            Grant { account: ADMIN.to_owned(), role: FULL_CONTROL.to_owned(), ..Grant::default() };
+        if self.administrator {
+            self.roles.retain(|grant| *grant != implied);
+        }
+    }
+
+    /// A user without a password or provider gets a random password, and can use only API keys.
+    async fn create(&self, update: &Update<'_, Self>) -> Result<(), Failure> {
+        let random = Secret::new(kedge_client::fresh_key()?);
+        let password = update.secret(PASSWORD).or(self.provider.is_empty().then_some(random));
+
+        let body = NewUserRequest {
+            username: update.name(),
+            password,
+            idp_name: some(&self.provider),
+            role: self.administrator.then(|| FULL_CONTROL.to_owned()),
+        };
+        Ok(update
+            .client
+            .send(CreateUserWithRole { account_name: update.key.account.clone(), body })
+            .await?)
+    }
+}
+
+async fn set_roles(
+    client: &Client,
+    name: &str,
+    current: &[Grant],
+    desired: &[Grant],
+) -> Result<(), Failure> {
+    let holder = Holder::User(name.to_owned());
+
+    // A grant with another expiry is revoked too, because granting does not shorten a role.
+    for grant in current.iter().filter(|it| !desired.contains(it)) {
+        if grant.team.is_empty() {
+            let domain_name = Some(grant.account.clone());
+            let query =
+                DeleteMemberQuery { username: name.to_owned(), for_account: None, domain_name };
+            client.send(DeleteRoleUser { role_name: grant.role.clone(), query }).await?;
+        } else {
+            grant.revoke_in_team(client, &holder).await?;
+        }
+    }
+
+    for grant in desired.iter().filter(|it| !current.contains(it)) {
+        if grant.team.is_empty() {
+            let body = GrantRequest {
+                username: name.to_owned(),
+                role: grant.role.clone(),
+                account: Some(grant.account.clone()),
+                expires_at: grant.expires_at.map(|time| time.to_string()),
+            };
+            client.send(GrantRole { body }).await?;
+        } else {
+            grant.add_in_team(client, &holder).await?;
+        }
+    }
+    Ok(())
+}
+
+async fn set_membership(
+    client: &Client,
+    user: &str,
+    group: &str,
+    is_member: bool,
+) -> Result<(), Failure> {
+    let groups = client.call(ListUserGroups { query: UserGroupsQuery::default() }).await?;
+    let found = groups.into_iter().find(|it| it.name == group);
+    let group_uuid =
+        found.ok_or_else(|| Failure::not_found(format!("group '{group}' not found")))?.group_uuid;
+
+    if is_member {
+        let body = UserGroupUsersPost { usernames: vec![MemberName { username: user.to_owned() }] };
+        return Ok(client.send(AddUserGroupUsers { group_uuid, body }).await?);
+    }
+
+    let query = UserGroupUsersQuery { username: vec![user.to_owned()] };
+    Ok(client.send(DeleteUserGroupUsers { group_uuid, query }).await?)
+}

@@ -1,0 +1,170 @@
+//! `kedgectl config`: a node's configuration as YAML files (`docs/reference/configuration.md`).
+//!
+//! A [`resource::Resource`] is one object, such as a user. `files` reads resources from a directory
+//! and `export` writes them. `node` reads them from a node, with the operations in `kinds`.
+//! `validate` checks the files, `plan` compares the two sides, and `apply` makes the changes.
+
+pub(crate) mod apply;
+mod difference;
+pub(crate) mod export;
+pub(crate) mod files;
+pub(crate) mod kinds;
+pub(crate) mod node;
+pub(crate) mod plan;
+pub(crate) mod resource;
+pub(crate) mod secrets;
+pub(crate) mod validate;
+mod yaml;
+
+use self::node::Node;
+use self::plan::{Action, Change, Options};
+use self::resource::Resource;
+use self::secrets::Secrets;
+use crate::exit::{Exit, Failure};
+use crate::output::list::{Column, ListOutput, column};
+use crate::output::table::plain;
+use crate::{Session, text};
+use clap::{Args, Subcommand};
+use std::fmt::Write;
+use std::path::{Path, PathBuf};
+
+/// Export the configuration as YAML files, and apply such files
+///
+/// The files have accounts, users, groups, roles, registries, policies, watches, teams, signers,
+/// notification endpoints and admission webhooks. Both commands require an administrator.
+#[derive(Debug, Subcommand)]
+pub(crate) enum ConfigCommand {
+    /// Write the configuration of all accounts to a directory
+    ///
+    /// Secrets are written as references to environment variables. In a directory that already has
+    /// files, only those of changed or deleted objects are rewritten.
+    Export {
+        /// Directory to write to; it is created if needed
+        directory: PathBuf,
+    },
+    /// Change the node to match the files in a directory
+    ///
+    /// All files are validated before the first change. Run the command again to complete an
+    /// interrupted run.
+    Apply(ApplyArgs),
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct ApplyArgs {
+    /// Directory with YAML files, or one file
+    directory: PathBuf,
+    /// Show the differences without changing anything; exit with 2 if there are any
+    #[arg(long)]
+    dry_run: bool,
+    /// Delete the objects that the files lack. Accounts and assets are never deleted
+    #[arg(long)]
+    prune: bool,
+    /// Send all secrets that are available, also for unchanged objects
+    #[arg(long, conflicts_with = "dry_run")]
+    update_secrets: bool,
+    #[command(flatten)]
+    output: ListOutput,
+}
+
+const COLUMNS: [Column<Change>; 5] = [
+    column("ACTION", |row| row.action.as_str().into()),
+    column("KIND", |row| row.key.kind.noun().into()),
+    column("ACCOUNT", |row| row.key.account.as_str().into()),
+    column("NAME", |row| row.key.name.as_str().into()),
+    column("DIFFERENCES", |row| row.differences.join("; ").into()),
+];
+
+pub(crate) async fn run(session: &Session, command: ConfigCommand) -> Result<Exit, Failure> {
+    match command {
+        ConfigCommand::Export { directory } => export(session, &directory).await,
+        ConfigCommand::Apply(args) => apply(session, &args).await,
+    }
+}
+
+async fn export(session: &Session, directory: &Path) -> Result<Exit, Failure> {
+    let existing = if directory.exists() { files::read(directory)? } else { Vec::new() };
+
+    let node = Node::connect(session).await?;
+    let state = node.read(|_| true).await?;
+    state.warn_about_unread(session.ui);
+
+    let changed_count = export::write(directory, &existing, &state)?;
+    let objects = text::count(state.resources.len(), "object");
+    let files = text::count(changed_count, "file");
+    session.ui.note(&format!("exported {objects} to {}; {files} changed", directory.display()));
+    Ok(Exit::Ok)
+}
+
+async fn apply(session: &Session, args: &ApplyArgs) -> Result<Exit, Failure> {
+    let desired = files::read(&args.directory)?;
+    if desired.is_empty() {
+        let message = format!("{} has no objects in .yaml or .yml files", args.directory.display());
+        return Err(Failure::error(message).hint("create them with 'kedgectl config export'"));
+    }
+
+    let node = Node::connect(session).await?;
+    let state = node.read_for(&desired).await?;
+    state.warn_about_unread(session.ui);
+    validate::require_valid(validate::problems(&node, &desired, &state).await?)?;
+
+    let options = Options { prune: args.prune, update_secrets: args.update_secrets };
+    let mut plan = plan::plan(&desired, &state, options);
+    if plan.undeclared_count > 0 {
+        let objects = text::count(plan.undeclared_count, "object");
+        session.ui.note(&format!("the files lack {objects} of the node; --prune deletes them"));
+    }
+
+    if args.dry_run {
+        show(session, &args.output, &plan.changes)?;
+        return Ok(if plan.changes.is_empty() { Exit::Ok } else { Exit::GateFailed });
+    }
+
+    let secrets = Secrets::default();
+    secrets.prepare(&mut plan.changes, session.ui)?;
+    show(session, &args.output, &plan.changes)?;
+    if plan.changes.is_empty() {
+        return Ok(Exit::Ok);
+    }
+
+    apply::apply(session.ui, &node, plan.changes).await.into_result()?;
+    verify(session, &desired, args.prune).await
+}
+
+/// Compares again, because a change may await approval, and a new account has a default policy.
+async fn verify(session: &Session, desired: &[Resource], prune: bool) -> Result<Exit, Failure> {
+    let node = Node::connect(session).await?;
+    let state = node.read_for(desired).await?;
+
+    let plan = plan::plan(desired, &state, Options { prune, update_secrets: false });
+    let (deletions, remaining): (Vec<_>, Vec<_>) =
+        plan.changes.into_iter().partition(|change| change.action == Action::Delete);
+
+    if remaining.is_empty() {
+        apply::apply(session.ui, &node, deletions).await.into_result()?;
+        return Ok(Exit::Ok);
+    }
+
+    let message = format!("the node still differs from the files\n{}", describe(&remaining));
+    let hint = "a change may await approval; see 'kedgectl waiver list'";
+    Err(Failure::new(Exit::GateFailed, message).hint(hint))
+}
+
+fn show(session: &Session, output: &ListOutput, changes: &[Change]) -> Result<(), Failure> {
+    if !output.is_plain() {
+        return output.list(session.out, "ConfigChangeList", changes, &COLUMNS);
+    }
+
+    let text = if changes.is_empty() { "No differences.\n".to_owned() } else { describe(changes) };
+    session.out.print(text.as_bytes())
+}
+
+fn describe(changes: &[Change]) -> String {
+    let mut text = String::new();
+    for change in changes {
+        let _ = writeln!(text, "{} {}", change.action.as_str(), plain(&change.key.to_string()));
+        for difference in &change.differences {
+            let _ = writeln!(text, "    {}", plain(difference));
+        }
+    }
+    text
+}

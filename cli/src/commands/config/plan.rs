@@ -1,0 +1,160 @@
+//! Compares the files with a node, and returns the changes in the order in which they are made.
+
+use super::difference;
+use super::kinds::{Kind, Settings, with_settings};
+use super::node::{ADMIN, State};
+use super::resource::{Key, Resource};
+use kedge_api::anchore::users::Secret;
+use serde::Serialize;
+use std::collections::{BTreeMap, BTreeSet};
+
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Options {
+    pub(crate) prune: bool,
+    pub(crate) update_secrets: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Action {
+    Create,
+    Update,
+    UpdateSecrets,
+    Delete,
+}
+
+impl Action {
+    pub(crate) const fn as_str(self) -> &'static str {
+        match self {
+            Self::Create => "create",
+            Self::Update => "update",
+            Self::UpdateSecrets => "update-secrets",
+            Self::Delete => "delete",
+        }
+    }
+}
+
+#[derive(Debug, Clone, Serialize)]
+pub(crate) struct Change {
+    pub(crate) action: Action,
+    #[serde(flatten)]
+    pub(crate) key: Key,
+    pub(crate) differences: Vec<String>,
+    #[serde(skip)]
+    pub(crate) desired: Option<Resource>,
+    #[serde(skip)]
+    pub(crate) current: Option<Resource>,
+    #[serde(skip)]
+    pub(crate) needs_secrets: bool,
+    /// The resolved secrets.
+    #[serde(skip)]
+    pub(crate) secrets: BTreeMap<String, Secret>,
+}
+
+impl Change {
+    fn new(action: Action, key: &Key, state: &State) -> Self {
+        Self {
+            action,
+            key: key.clone(),
+            differences: Vec::new(),
+            desired: None,
+            current: state.resources.get(key).cloned(),
+            needs_secrets: false,
+            secrets: BTreeMap::new(),
+        }
+    }
+}
+
+pub(crate) struct Plan {
+    pub(crate) changes: Vec<Change>,
+    /// The number of objects that only [`Options::prune`] would delete.
+    pub(crate) undeclared_count: usize,
+}
+
+pub(crate) fn plan(desired: &[Resource], state: &State, options: Options) -> Plan {
+    let compared = desired.iter().filter(|it| !state.unread_accounts.contains(&it.key.account));
+    let mut changes: Vec<Change> = compared.filter_map(|it| change(it, state, options)).collect();
+
+    // Activating a policy deactivates the previous one, which a request cannot do by itself.
+    let is_inactive = |it: &Change| it.desired.as_ref().is_none_or(|it| it.spec["active"] != true);
+    changes.sort_by_key(|it| (it.key.kind, is_inactive(it)));
+
+    let undeclared = undeclared(desired, state);
+    if !options.prune {
+        return Plan { changes, undeclared_count: undeclared.len() };
+    }
+
+    changes.extend(undeclared.into_iter().rev().map(|key| Change::new(Action::Delete, key, state)));
+    Plan { changes, undeclared_count: 0 }
+}
+
+fn change(desired: &Resource, state: &State, options: Options) -> Option<Change> {
+    let current = state.resources.get(&desired.key);
+    let differences = current.map(|current| differences(desired, current)).unwrap_or_default();
+
+    let action = if current.is_none() {
+        Action::Create
+    } else if !differences.is_empty() {
+        Action::Update
+    } else if options.update_secrets && !desired.secrets.is_empty() {
+        Action::UpdateSecrets
+    } else {
+        return None;
+    };
+
+    // Users change their own passwords. Other secrets go with every change, because the node
+    // requires them again when their destination changes.
+    let needs_secrets =
+        current.is_none() || options.update_secrets || desired.key.kind != Kind::User;
+
+    let change = Change::new(action, &desired.key, state);
+    Some(Change { differences, desired: Some(desired.clone()), needs_secrets, ..change })
+}
+
+pub(super) fn differences(desired: &Resource, current: &Resource) -> Vec<String> {
+    let mut spec = desired.spec.clone();
+    for field in with_settings!(desired.key.kind, S => S::KEPT_IF_OMITTED) {
+        if spec[field].is_null() && !current.spec[field].is_null() {
+            spec[field] = current.spec[field].clone();
+        }
+    }
+
+    difference::between(&current.spec, &spec)
+}
+
+/// Returns the objects that the files lack, in the accounts that they declare. Roles and groups
+/// count as objects of `admin`.
+fn undeclared<'s>(desired: &[Resource], state: &'s State) -> Vec<&'s Key> {
+    let declared: BTreeSet<&Key> = desired.iter().map(|it| &it.key).collect();
+
+    let is_managed = |key: &Key| {
+        let account = if key.kind.is_in_account() { &key.account } else { ADMIN };
+        declared.contains(&Key::new(Kind::Account, "", account))
+    };
+    let is_replaced = |key: &Key| {
+        let mut policies = desired.iter().filter(|it| it.key.kind == Kind::Policy);
+        policies.any(|it| it.key.account == key.account && it.spec["active"] == true)
+    };
+    let is_deletable = |Resource { key, spec, .. }: &Resource| match key.kind {
+        Kind::Account => false,
+        // Users of an identity provider appear at their first login, and teams with their assets.
+        Kind::User => {
+            let is_implicit =
+                spec["provider"].is_string() && spec["roles"].is_null() && spec["groups"].is_null();
+            key.name != ADMIN && key.name != state.caller && !is_implicit
+        }
+        Kind::Team => spec.as_object().is_some_and(|settings| !settings.is_empty()),
+        Kind::Policy => spec["active"] != true || is_replaced(key),
+        Kind::Role
+        | Kind::Registry
+        | Kind::Signer
+        | Kind::NotificationEndpoint
+        | Kind::TeamRules
+        | Kind::Group
+        | Kind::AdmissionWebhook
+        | Kind::Watch => true,
+    };
+
+    let extra = state.resources.values().filter(|it| !declared.contains(&it.key));
+    extra.filter(|it| is_managed(&it.key) && is_deletable(it)).map(|it| &it.key).collect()
+}

@@ -1,0 +1,108 @@
+//! Checks what a single file cannot show: references to other objects, and the settings that the
+//! node can preview.
+
+use super::kinds::{Kind, Reference, Settings, with_settings};
+use super::node::{Node, State};
+use super::resource::{Key, Problem, Resource};
+use crate::exit::Failure;
+use crate::limits::PROBLEMS_SHOWN;
+use crate::text;
+use kedge_api::anchore::roles::ListRoles;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Write;
+
+/// Fails with all problems, if there are any.
+pub(super) fn require_valid(problems: Vec<Problem>) -> Result<(), Failure> {
+    if problems.is_empty() {
+        return Ok(());
+    }
+
+    let count = text::count(problems.len(), "problem");
+    let mut message = format!("the configuration has {count}; no changes were made");
+    for problem in problems.iter().take(PROBLEMS_SHOWN) {
+        let _ = write!(message, "\n  {}", problem.text);
+    }
+    if problems.len() > PROBLEMS_SHOWN {
+        let _ = write!(message, "\n  and {} more", problems.len() - PROBLEMS_SHOWN);
+    }
+    Err(Failure::error(message).code("config_invalid"))
+}
+
+pub(crate) async fn problems(
+    node: &Node,
+    desired: &[Resource],
+    state: &State,
+) -> Result<Vec<Problem>, Failure> {
+    let roles = node.client.call(ListRoles {}).await?;
+    let mut known: BTreeSet<Key> =
+        roles.iter().map(|it| Key::new(Kind::Role, "", &it.name)).collect();
+    known.extend(state.resources.keys().chain(desired.iter().map(|it| &it.key)).cloned());
+
+    let mut problems = active_policies(desired, state);
+    for resource in desired {
+        let current = state.resources.get(&resource.key);
+        let kind = resource.key.kind;
+
+        if kind == Kind::Role
+            && current.is_none()
+            && roles.iter().any(|it| it.name == resource.key.name)
+        {
+            problems.push(resource.problem("name", "a built-in role cannot be changed"));
+        }
+
+        let mut references =
+            with_settings!(kind, S => resource.settings::<S>()?.references(&resource.key));
+        if kind.is_in_account() {
+            let key = Key::new(Kind::Account, "", &resource.key.account);
+            references.push(Reference { field: "account".to_owned(), key });
+        }
+        for Reference { field, key } in references {
+            if !known.contains(&key) && !state.unread_accounts.contains(&key.account) {
+                problems.push(
+                    resource
+                        .problem(&field, format!("neither the files nor the node have the {key}")),
+                );
+            }
+        }
+
+        if current.is_none_or(|current| current.spec != resource.spec) {
+            problems.extend(with_settings!(kind, S => check::<S>(node, resource, current).await)?);
+        }
+    }
+    Ok(problems)
+}
+
+async fn check<S: Settings>(
+    node: &Node,
+    resource: &Resource,
+    current: Option<&Resource>,
+) -> Result<Option<Problem>, Failure> {
+    let current = current.map(Resource::settings::<S>).transpose()?;
+    let mistake = resource.settings::<S>()?.check(&node.client, current.as_ref()).await?;
+
+    Ok(mistake.map(|(field, message)| resource.problem(&field, message)))
+}
+
+/// An account has exactly one active policy.
+fn active_policies(desired: &[Resource], state: &State) -> Vec<Problem> {
+    let is_active = |policy: &Resource| policy.spec["active"] == true;
+    let policies = || desired.iter().filter(|it| it.key.kind == Kind::Policy);
+
+    let mut problems = Vec::new();
+    let mut active: BTreeMap<&str, &str> = BTreeMap::new();
+    for policy in policies().filter(|it| is_active(it)) {
+        if let Some(other) = active.insert(&policy.key.account, &policy.key.name) {
+            problems
+                .push(policy.problem("spec.active", format!("the policy '{other}' is active too")));
+        }
+    }
+
+    for policy in policies().filter(|it| !active.contains_key(it.key.account.as_str())) {
+        if state.resources.get(&policy.key).is_some_and(is_active) {
+            let message =
+                "this policy is active on the node; set 'active: true' here or in another policy";
+            problems.push(policy.problem("spec.active", message));
+        }
+    }
+    problems
+}

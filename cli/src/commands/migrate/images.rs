@@ -1,0 +1,307 @@
+//! Copies the images of one account through their SBOMs.
+//!
+//! A tag points to the image that was added under it last. The images of a repository are therefore
+//! copied one at a time, oldest first, and tags that still differ are corrected at the end.
+
+use super::Migration;
+use super::anchore::{items, text};
+use crate::exit::Failure;
+use crate::parts::Parts;
+use crate::text::{count, short_digest};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use futures::{StreamExt, TryStreamExt, stream};
+use kedge_api::anchore::archives::ListAnalysisArchive;
+use kedge_api::anchore::content::GetImageSbomNativeJson;
+use kedge_api::anchore::images::{AnchoreImage, GetImage, ListImages, ListImagesQuery};
+use kedge_api::anchore::summaries::{ImageTagsQuery, SummaryImageTags};
+use kedge_api::kedge::imports::{ImageImportRequest, ImportImage};
+use kedge_client::Request;
+use serde::Deserialize;
+use serde_json::Value;
+use std::cell::Cell;
+use std::collections::{BTreeMap, BTreeSet};
+
+const PAGE_ROWS: u32 = 500;
+
+/// Ends a listing whose pages never end. It allows ten million tags.
+const PAGES_MAX: u32 = 20_000;
+
+/// Progress is logged after this many images, if there is no progress bar.
+pub(super) const LOGGED_EVERY: usize = 100;
+
+/// An image under one of its tags.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Tagged {
+    pub(super) tag: String,
+    pub(super) digest: String,
+}
+
+impl Tagged {
+    pub(super) fn label(&self) -> String {
+        format!("{} ({})", self.tag, short_digest(&self.digest))
+    }
+
+    fn repository(&self) -> &str {
+        self.tag.rsplit_once(':').map_or(&self.tag, |(repository, _)| repository)
+    }
+}
+
+/// Copies the images, and returns those that the node now has.
+pub(super) async fn copy(migration: &Migration<'_>) -> Result<Vec<Tagged>, Failure> {
+    let Migration { anchore, node, .. } = migration;
+
+    let rows = list(async |query| anchore.list(SummaryImageTags { query }).await).await?;
+    let (analyzed, others): (Vec<_>, Vec<_>) =
+        rows.into_iter().partition(|(_, is_analyzed)| *is_analyzed);
+    let wanted: Vec<Tagged> = analyzed.into_iter().map(|(tagged, _)| tagged).collect();
+
+    for (tagged, _) in others {
+        migration.note_not_copied(
+            &tagged.label(),
+            "Anchore has no SBOM; add it with 'kedgectl image add'",
+        );
+    }
+    let archived_count = anchore.optional_list(ListAnalysisArchive {}).await?.len();
+    if archived_count > 0 {
+        let reason =
+            "Anchore returns no SBOM of them; restore them there and run this command again";
+        migration.note_not_copied(&count(archived_count, "archived image"), reason);
+    }
+
+    let before = list_of_node(migration).await?;
+    let present: BTreeSet<&Tagged> = before.iter().filter(|it| it.1).map(|it| &it.0).collect();
+    let archived = node.call(ListAnalysisArchive {}).await?;
+    let archived: BTreeSet<String> =
+        archived.iter().map(|it| it.image_digest.to_string()).collect();
+
+    let mut by_repository: BTreeMap<&str, Vec<&Tagged>> = BTreeMap::new();
+    for tagged in &wanted {
+        if present.contains(tagged) || archived.contains(&tagged.digest) {
+            migration.count("image tag", false);
+        } else {
+            by_repository.entry(tagged.repository()).or_default().push(tagged);
+        }
+    }
+    copy_repositories(migration, by_repository.into_values().collect()).await?;
+
+    let after = list_of_node(migration).await?;
+    correct_tags(migration, &wanted, &after).await?;
+
+    let copied: BTreeSet<&Tagged> = after.iter().filter(|it| it.1).map(|it| &it.0).collect();
+    Ok(wanted.into_iter().filter(|it| copied.contains(it)).collect())
+}
+
+/// Returns all tags with whether their image is analyzed, oldest first.
+async fn list(
+    page: impl AsyncFn(ImageTagsQuery) -> Result<Vec<Value>, Failure>,
+) -> Result<Vec<(Tagged, bool)>, Failure> {
+    let mut rows: BTreeMap<Tagged, (i64, bool)> = BTreeMap::new();
+
+    // A server may return fewer rows than requested, or ignore the page. New rows sort last.
+    for number in 1..=PAGES_MAX {
+        let order_by = ["created_at", "image_digest", "full_tag"].map(str::to_owned).to_vec();
+        let query = ImageTagsQuery {
+            order_by,
+            limit: Some(PAGE_ROWS),
+            page: Some(number),
+            ..ImageTagsQuery::default()
+        };
+
+        let count_before = rows.len();
+        for row in page(query).await? {
+            let tagged = Tagged { tag: text(&row, "full_tag"), digest: text(&row, "image_digest") };
+            let detected_at = row["tag_detected_at"].as_i64().unwrap_or_default();
+            rows.insert(tagged, (detected_at, row["analysis_status"] == "analyzed"));
+        }
+
+        if rows.len() == count_before {
+            let mut rows: Vec<_> = rows.into_iter().collect();
+            rows.sort_by_key(|(tagged, (detected_at, _))| (*detected_at, tagged.digest.clone()));
+            return Ok(rows
+                .into_iter()
+                .map(|(tagged, (_, is_analyzed))| (tagged, is_analyzed))
+                .collect());
+        }
+    }
+    Err(Failure::error(format!("the list has more than {PAGES_MAX} pages")))
+}
+
+async fn list_of_node(migration: &Migration<'_>) -> Result<Vec<(Tagged, bool)>, Failure> {
+    list(async |query| {
+        let response = migration.node.call(SummaryImageTags { query }).await?;
+        Ok(response.items.iter().map(|row| serde_json::json!(row)).collect())
+    })
+    .await
+}
+
+async fn copy_repositories(
+    migration: &Migration<'_>,
+    repositories: Vec<Vec<&Tagged>>,
+) -> Result<(), Failure> {
+    let total: usize = repositories.iter().map(Vec::len).sum();
+    if total == 0 {
+        return Ok(());
+    }
+
+    let stage = migration.ui.stage(&format!("Copying the images of {}", migration.account));
+    let done = Cell::new(0);
+
+    let copy_repository = async |all: Vec<&Tagged>| {
+        for of_image in all.chunk_by(|a, b| a.digest == b.digest) {
+            let mut documents = None;
+            for tagged in of_image {
+                let result = import(migration, tagged, &mut documents).await;
+                if migration.attempt(&tagged.label(), result)?.is_some() {
+                    migration.count("image tag", true);
+                }
+
+                done.set(done.get() + 1);
+                let progress = format!("{} of {total} tags", done.get());
+                stage.detail(&progress);
+                if done.get() % LOGGED_EVERY == 0 {
+                    stage.log(&progress);
+                }
+            }
+        }
+        Ok::<(), Failure>(())
+    };
+
+    let copies = stream::iter(repositories).map(|all| copy_repository(all));
+    copies.buffer_unordered(migration.jobs).try_collect::<()>().await?;
+
+    stage.done(&format!("Read the images of {}", migration.account), &count(total, "tag"));
+    Ok(())
+}
+
+/// Points each tag that has had several images to Anchore's current one. If a pipeline has already
+/// sent the node an image that Anchore lacks, the tag points to that image.
+async fn correct_tags(
+    migration: &Migration<'_>,
+    wanted: &[Tagged],
+    on_node: &[(Tagged, bool)],
+) -> Result<(), Failure> {
+    let in_anchore: BTreeSet<&Tagged> = wanted.iter().collect();
+    let mut histories: BTreeMap<&str, Vec<&Tagged>> = BTreeMap::new();
+    for (tagged, _) in on_node {
+        histories.entry(&tagged.tag).or_default().push(tagged);
+    }
+    histories
+        .retain(|_, history| history.len() > 1 && history.iter().any(|it| in_anchore.contains(it)));
+
+    let correct = async |tag: &str, history: Vec<&Tagged>| {
+        let query =
+            || ListImagesQuery { full_tag: Some(tag.to_owned()), ..ListImagesQuery::default() };
+        let current = migration.node.call(ListImages { query: query() }).await?.items;
+        let current =
+            current.first().map(|image| image.image_digest.to_string()).unwrap_or_default();
+
+        let own = history.iter().rev().filter(|it| !in_anchore.contains(**it));
+        if let Some(own) = own.max_by_key(|it| it.digest == current) {
+            return if own.digest == current { Ok(()) } else { point_back(migration, own).await };
+        }
+
+        let newest = migration.anchore.list(ListImages { query: query() }).await?;
+        let newest = newest.first().map(|image| text(image, "image_digest")).unwrap_or_default();
+        match history.iter().find(|it| it.digest == newest && newest != current) {
+            Some(tagged) => import(migration, tagged, &mut None).await,
+            None => Ok(()),
+        }
+    };
+
+    for (tag, history) in histories {
+        migration.attempt(&format!("the tag {tag}"), correct(tag, history).await)?;
+    }
+    Ok(())
+}
+
+/// Points a tag to an image that only the node has. The import keeps the image's analysis.
+async fn point_back(migration: &Migration<'_>, tagged: &Tagged) -> Result<(), Failure> {
+    let sbom = migration
+        .node
+        .bytes(GetImageSbomNativeJson { image_digest: tagged.digest.clone() })
+        .await?;
+    send(migration, tagged, &Documents { image: Value::Null, sbom }).await
+}
+
+/// What Anchore has of an image.
+struct Documents {
+    image: Value,
+    sbom: Vec<u8>,
+}
+
+async fn import(
+    migration: &Migration<'_>,
+    tagged: &Tagged,
+    cached: &mut Option<Documents>,
+) -> Result<(), Failure> {
+    let documents = match cached.take() {
+        Some(documents) => documents,
+        None => {
+            let image =
+                migration.anchore.get(GetImage { image_digest: tagged.digest.clone() }).await?;
+            let sbom = migration
+                .anchore
+                .bytes(GetImageSbomNativeJson { image_digest: tagged.digest.clone() })
+                .await?;
+            Documents { image, sbom }
+        }
+    };
+
+    send(migration, tagged, cached.insert(documents)).await
+}
+
+/// The parts of a Syft document that hold the image's own documents, in Base64.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct SyftDocument {
+    source: Value,
+}
+
+async fn send(
+    migration: &Migration<'_>,
+    tagged: &Tagged,
+    documents: &Documents,
+) -> Result<(), Failure> {
+    let Documents { image, sbom } = documents;
+    let decoded =
+        |value: &Value| STANDARD.decode(value.as_str()?).ok().filter(|bytes| !bytes.is_empty());
+
+    let annotations = image["annotations"].as_object().into_iter().flatten().map(|(key, value)| {
+        (key.clone(), Some(value.as_str().map_or_else(|| value.to_string(), str::to_owned)))
+    });
+    let request = ImageImportRequest {
+        tags: vec![tagged.tag.clone()],
+        digest: Some(tagged.digest.clone()),
+        parent_digest: image["parent_digest"].as_str().map(str::to_owned),
+        annotations: annotations.collect(),
+        ..ImageImportRequest::default()
+    };
+
+    let source = serde_json::from_slice::<SyftDocument>(sbom).unwrap_or_default().source;
+    let metadata =
+        if source["metadata"].is_object() { &source["metadata"] } else { &source["target"] };
+
+    // kedge derives a guessed Dockerfile from the configuration itself. It keeps that of a known image.
+    let is_actual = image["image_content"]["metadata"]["dockerfile_mode"] == "Actual";
+    let is_known = async || {
+        migration.node.send(GetImage { image_digest: tagged.digest.clone() }).await.is_ok()
+    };
+    let dockerfile = items(&image["image_detail"]).iter().find_map(|it| decoded(&it["dockerfile"]));
+    let dockerfile = if is_actual && !is_known().await { dockerfile } else { None };
+
+    let mut parts = Parts::new()?;
+    parts.put("request", Some(serde_json::to_vec(&request).map_err(Failure::error)?));
+    parts.put("sbom", Some(sbom.clone()));
+    parts.put("config", decoded(&metadata["config"]));
+    parts.put("dockerfile", dockerfile);
+
+    let (media_type, bytes) = parts.finish();
+    let response =
+        migration.node.fetch(Request::new(ImportImage {}).with_body(&media_type, bytes)).await?;
+
+    match migration.node.json::<AnchoreImage>(&response.bytes)?.kedge_pending_approval {
+        Some(waiver) => Err(Failure::error(format!("the import awaits approval as {waiver}"))),
+        None => Ok(()),
+    }
+}

@@ -1,0 +1,228 @@
+//! `kedgectl migrate`: copies a deployment of Anchore Enterprise (`docs/reference/migration.md`).
+//!
+//! `anchore` reads from its API. `configuration` converts its settings to the files of
+//! `kedgectl config`, and `setup` applies them. `images` and `records` copy the data of one account,
+//! and `compare` evaluates each image on both sides. Every step skips what the node already has,
+//! so a second run resumes the first.
+
+mod anchore;
+mod compare;
+mod configuration;
+mod images;
+mod pause;
+mod records;
+mod report;
+mod setup;
+
+use self::anchore::Anchore;
+use self::report::Report;
+use crate::commands::config::apply::is_fatal;
+use crate::commands::config::node::Node;
+use crate::commands::config::{export, files};
+use crate::commands::system;
+use crate::context::{Connection, parse_url};
+use crate::exit::{Exit, Failure};
+use crate::node::Reliability;
+use crate::ui::Ui;
+use crate::{Session, input};
+use clap::Args;
+use kedge_client::Client;
+use std::cell::RefCell;
+use std::path::PathBuf;
+
+/// Retries of one request while Anchore or the node is busy.
+const RETRIES: u32 = 8;
+
+/// Copy the configuration and the images of Anchore Enterprise to kedge
+///
+/// Sends only GET requests to Anchore. Writes the configuration as files for 'kedgectl config',
+/// applies them, and copies the images through their SBOMs. The report lists each image whose
+/// verdict differs. Run the same command again to resume.
+#[derive(Debug, Args)]
+pub(crate) struct MigrateArgs {
+    /// URL of Anchore's API
+    #[arg(value_name = "ANCHORE_URL")]
+    source: String,
+    /// Directory for the configuration files and report.json. Existing files are kept and applied
+    directory: PathBuf,
+    /// An administrator of Anchore, or _api_key; the password is read from ANCHORE_PASSWORD
+    #[arg(long, value_name = "NAME", default_value = "admin")]
+    username: String,
+    /// Read Anchore's password from standard input
+    #[arg(long)]
+    password_stdin: bool,
+    /// PEM file with CA certificates to trust for Anchore
+    #[arg(long, value_name = "FILE")]
+    anchore_cacert: Option<PathBuf>,
+    /// Skip verification of Anchore's TLS certificate
+    #[arg(long)]
+    anchore_insecure: bool,
+    /// Copy only this account (repeatable)
+    #[arg(long, value_name = "ACCOUNT")]
+    only: Vec<String>,
+    /// Only write the files, for review; needs no node
+    #[arg(long)]
+    write_only: bool,
+    /// Number of images to copy at a time
+    #[arg(long, value_name = "COUNT", default_value_t = 4, value_parser = clap::value_parser!(u8).range(1..=32))]
+    jobs: u8,
+}
+
+/// The two sides of one account, and the report of the whole run.
+struct Migration<'a> {
+    ui: Ui,
+    account: &'a str,
+    anchore: Anchore,
+    node: Client,
+    jobs: usize,
+    report: &'a RefCell<Report>,
+}
+
+impl Migration<'_> {
+    /// Adds the failure of one object to the report. Fails only if the run cannot continue.
+    fn attempt<T>(&self, object: &str, result: Result<T, Failure>) -> Result<Option<T>, Failure> {
+        match result {
+            Ok(value) => Ok(Some(value)),
+            Err(failure) if is_fatal(&failure) => Err(failure),
+            Err(failure) => {
+                let line = format!("{object} in {}: {}", self.account, failure.message);
+                self.report.borrow_mut().failed.push(line);
+                Ok(None)
+            }
+        }
+    }
+
+    fn count(&self, noun: &'static str, is_new: bool) {
+        self.report.borrow_mut().count(noun, is_new);
+    }
+
+    fn note_not_copied(&self, object: &str, reason: &str) {
+        self.report.borrow_mut().not_copied.push(format!("{object} in {}: {reason}", self.account));
+    }
+
+    async fn copy(&self) -> Result<(), Failure> {
+        self.attempt("the corrections", records::corrections(self).await)?;
+
+        let tags =
+            self.attempt("the list of images", images::copy(self).await)?.unwrap_or_default();
+        self.attempt("the annotations", records::annotations(self, &tags).await)?;
+        self.attempt("the applications", records::applications(self).await)?;
+        self.attempt("the subscriptions", records::subscriptions(self).await)?;
+
+        self.attempt("the comparison", compare::compare(self, &tags).await)?;
+        Ok(())
+    }
+}
+
+pub(crate) async fn run(session: &Session, args: MigrateArgs) -> Result<Exit, Failure> {
+    let anchore = connect(session, &args)?;
+    let report = RefCell::new(Report::default());
+
+    let result = migrate(session, &args, &anchore, &report).await;
+
+    let mut report = report.into_inner();
+    report.is_complete = result.is_ok() && !args.write_only;
+    if report.is_empty() {
+        return result.map(|()| Exit::Ok);
+    }
+
+    let path = report.save(&args.directory)?;
+    session.out.print(report.to_text(&path).as_bytes())?;
+
+    let resume = "fix the cause and run the same command again; it resumes";
+    result.map_err(|failure| failure.hint(resume))?;
+    if report.failed.is_empty() {
+        return Ok(Exit::Ok);
+    }
+    Err(Failure::error(format!("{} failed", crate::text::count(report.failed.len(), "step")))
+        .hint(resume))
+}
+
+fn connect(session: &Session, args: &MigrateArgs) -> Result<Anchore, Failure> {
+    let url = parse_url(&args.source)?;
+    let question = format!("Password of {} in Anchore", args.username);
+    let password = input::required_password(
+        session.ui,
+        args.password_stdin,
+        &["ANCHORE_PASSWORD"],
+        &question,
+    )?;
+
+    let connection = Connection {
+        urls: vec![url],
+        login: Some((args.username.clone(), password)),
+        account: None,
+        cacert: args.anchore_cacert.clone(),
+        insecure: args.anchore_insecure,
+    };
+    Ok(Anchore::new(crate::node::client(
+        connection,
+        Reliability { retries: RETRIES, stale: false },
+    )?))
+}
+
+async fn migrate(
+    session: &Session,
+    args: &MigrateArgs,
+    anchore: &Anchore,
+    report: &RefCell<Report>,
+) -> Result<(), Failure> {
+    let directory = &args.directory;
+    let existing = if directory.exists() { files::read(directory)? } else { Vec::new() };
+    let node = if args.write_only { None } else { Some(connect_to_node(session, anchore).await?) };
+
+    let stage = session.ui.stage("Reading the configuration");
+    let converted = configuration::read(anchore, &args.only, directory, report).await?;
+    export::add(directory, &existing, converted.resources)?;
+    stage.done("Wrote the configuration", &directory.display().to_string());
+
+    let Some(node) = node else { return Ok(()) };
+    let mut changes = setup::plan(&node, directory, &args.only, &converted.secrets, report).await?;
+
+    pause::pause(session.ui, &node, &converted.accounts, directory).await?;
+    let late = changes.extract_if(.., |change| setup::is_late(change)).collect();
+    setup::apply(session.ui, &node, changes, report).await?;
+
+    let migrations = converted.accounts.iter().map(|account| Migration {
+        ui: session.ui,
+        account,
+        anchore: anchore.in_account(account),
+        node: node.client.in_account(account).with_retries(RETRIES),
+        jobs: args.jobs.into(),
+        report,
+    });
+    let migrations: Vec<Migration<'_>> = migrations.collect();
+
+    for migration in &migrations {
+        migration.copy().await?;
+    }
+    for migration in &migrations {
+        pause::wait_for_evaluations(migration).await?;
+    }
+
+    // Archive rules come last, so that they remove no image before it is compared.
+    for migration in &migrations {
+        migration.attempt("the archive rules", records::archive_rules(migration).await)?;
+    }
+
+    pause::resume(session.ui, &node, directory).await?;
+    setup::apply(session.ui, &node, late, report).await
+}
+
+async fn connect_to_node(session: &Session, anchore: &Anchore) -> Result<Node, Failure> {
+    // AnchoreCTL's variables may still select Anchore as the node.
+    if session.client()?.node() == anchore.url() {
+        let failure =
+            Failure::usage(format!("{} is both the source and the target", anchore.url()));
+        return Err(failure.hint("unset ANCHORECTL_URL, and log in to kedge with 'kedgectl login'"));
+    }
+
+    let node = Node::connect(session).await?;
+
+    // Without data, no verdict is comparable, and the first sync would announce every finding.
+    if let Some(reason) = system::why_not_ready(&node.client, true).await? {
+        let failure = Failure::new(Exit::Unavailable, format!("the node is not ready: {reason}"));
+        return Err(failure.hint("run 'kedgectl system wait --feeds --timeout 30m' first"));
+    }
+    Ok(node)
+}

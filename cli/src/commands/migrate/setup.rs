@@ -1,0 +1,134 @@
+//! Applies the files of a migration. Unlike `config apply`, it skips and reports the objects that
+//! cannot be created yet, so that a missing password does not hold up the images.
+
+use super::report::Report;
+use crate::commands::config::apply::{self, is_fatal};
+use crate::commands::config::kinds::Kind;
+use crate::commands::config::node::Node;
+use crate::commands::config::plan::{self, Action, Change, Options};
+use crate::commands::config::resource::{Key, Resource};
+use crate::commands::config::secrets::Secrets;
+use crate::commands::config::{files, validate};
+use crate::exit::Failure;
+use crate::text::shell;
+use crate::ui::Ui;
+use kedge_api::anchore::roles::ListRoles;
+use std::cell::RefCell;
+use std::path::Path;
+
+/// Returns the changes that can be made, with their secrets.
+pub(super) async fn plan(
+    node: &Node,
+    directory: &Path,
+    only: &[String],
+    secrets: &Secrets,
+    report: &RefCell<Report>,
+) -> Result<Vec<Change>, Failure> {
+    let mut desired = files::read(directory)?;
+    desired.retain(|it| {
+        only.is_empty() || it.key.account.is_empty() || only.contains(&it.key.account)
+    });
+    remove_unknown_roles(node, &mut desired, report).await?;
+
+    let state = node.read_for(&desired).await?;
+    let problems = validate::problems(node, &desired, &state).await?;
+    desired.retain(|resource| problems.iter().all(|it| it.key.as_ref() != Some(&resource.key)));
+
+    let mut report = report.borrow_mut();
+    report.failed.extend(problems.into_iter().map(|problem| problem.text));
+
+    let mut changes = plan::plan(&desired, &state, Options::default()).changes;
+    for resource in desired.iter().filter(|it| changes.iter().all(|change| change.key != it.key)) {
+        report.count(resource.key.kind.noun(), false);
+    }
+
+    let mut waiting_registries: Vec<Key> = Vec::new();
+    changes.retain_mut(|change| {
+        let missing = secrets.resolve(change);
+        let key = &change.key;
+
+        if let Some(registry) = waiting_registries.iter().find(|it| is_watch_in(key, it)) {
+            report.needs_secret.push(format!("{key}: waits for the registry {}", registry.name));
+            return false;
+        }
+
+        for (_, cause) in &missing {
+            report.needs_secret.push(match key.kind {
+                Kind::User => {
+                    format!("{key}: run 'kedgectl user set-password {}'", shell(&key.name))
+                }
+                _ => format!("{key}: not applied, because {cause}"),
+            });
+        }
+
+        let is_waiting = !missing.is_empty() && key.kind != Kind::User;
+        if is_waiting && key.kind == Kind::Registry && change.action == Action::Create {
+            waiting_registries.push(key.clone());
+        }
+        !is_waiting
+    });
+    Ok(changes)
+}
+
+/// A user or group is still created if one of its roles has no equivalent.
+async fn remove_unknown_roles(
+    node: &Node,
+    desired: &mut [Resource],
+    report: &RefCell<Report>,
+) -> Result<(), Failure> {
+    let mut known: Vec<String> =
+        node.client.call(ListRoles {}).await?.into_iter().map(|it| it.name).collect();
+    known.extend(
+        desired.iter().filter(|it| it.key.kind == Kind::Role).map(|it| it.key.name.clone()),
+    );
+
+    for Resource { key, spec, origin, .. } in desired {
+        let Some(roles) = spec.get_mut("roles").and_then(|it| it.as_array_mut()) else { continue };
+
+        let is_unknown = |it: &mut serde_json::Value| {
+            it["account"] == "*" || known.iter().all(|name| it["role"] != *name)
+        };
+        for grant in roles.extract_if(.., is_unknown) {
+            let file = origin.path.display();
+            let line = format!(
+                "role {} in {} of {key}: kedge has no such role; edit {file}",
+                grant["role"], grant["account"]
+            );
+            report.borrow_mut().not_copied.push(line);
+        }
+    }
+    Ok(())
+}
+
+fn is_watch_in(watch: &Key, registry: &Key) -> bool {
+    let host = registry.name.split('/').next().unwrap_or_default();
+    watch.kind == Kind::Watch
+        && watch.account == registry.account
+        && watch.name.starts_with(&format!("{host}/"))
+}
+
+/// Returns true for a change that could announce or analyze the old images, so it follows them.
+pub(super) fn is_late(change: &Change) -> bool {
+    matches!(change.key.kind, Kind::NotificationEndpoint | Kind::Team | Kind::Watch)
+}
+
+pub(super) async fn apply(
+    ui: Ui,
+    node: &Node,
+    changes: Vec<Change>,
+    report: &RefCell<Report>,
+) -> Result<(), Failure> {
+    let outcome = apply::apply(ui, node, changes).await;
+    let mut report = report.borrow_mut();
+
+    for key in &outcome.applied {
+        report.count(key.kind.noun(), true);
+    }
+    for (key, failure) in outcome.failed {
+        if is_fatal(&failure) {
+            return Err(failure);
+        }
+        report.failed.push(format!("{key}: {}", failure.message));
+    }
+    Ok(())
+}
