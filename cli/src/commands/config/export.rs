@@ -27,7 +27,6 @@ pub(super) fn write(root: &Path, existing: &[Resource], state: &State) -> Result
         let file = files.entry(old.origin.path.clone()).or_default();
         match state.resources.get(&old.key) {
             Some(new) if plan::differences(old, new).is_empty() => file.push(old.clone()),
-            None if state.unread_accounts.contains(&old.key.account) => file.push(old.clone()),
             Some(new) => {
                 let secrets = new.secrets.clone().into_iter().chain(old.secrets.clone()).collect();
                 file.push(Resource { secrets, ..new.clone() });

@@ -86,7 +86,6 @@ async fn export(session: &Session, directory: &Path) -> Result<Exit, Failure> {
 
     let node = Node::connect(session).await?;
     let state = node.read(|_| true).await?;
-    state.warn_about_unread(session.ui);
 
     let changed_count = export::write(directory, &existing, &state)?;
     let objects = text::count(state.resources.len(), "object");
@@ -104,7 +103,6 @@ async fn apply(session: &Session, args: &ApplyArgs) -> Result<Exit, Failure> {
 
     let node = Node::connect(session).await?;
     let state = node.read_for(&desired).await?;
-    state.warn_about_unread(session.ui);
     validate::require_valid(validate::problems(&node, &desired, &state).await?)?;
 
     let options = Options { prune: args.prune, update_secrets: args.update_secrets };

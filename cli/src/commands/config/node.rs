@@ -5,7 +5,6 @@ use super::kinds::{Kind, Settings, with_settings};
 use super::resource::{Key, Resource};
 use crate::Session;
 use crate::exit::{Exit, Failure};
-use crate::ui::Ui;
 use kedge_api::anchore::accounts::{
     Account, AccountKind, AccountState, ListAccounts, ListAccountsQuery,
 };
@@ -30,8 +29,6 @@ pub(crate) struct Node {
 #[derive(Default)]
 pub(crate) struct State {
     pub(crate) resources: BTreeMap<Key, Resource>,
-    /// Disabled accounts, whose objects cannot be read.
-    pub(crate) unread_accounts: BTreeSet<String>,
     /// The user who is logged in.
     pub(crate) caller: String,
 }
@@ -73,16 +70,8 @@ impl Node {
     pub(super) async fn read(&self, is_selected: impl Fn(&str) -> bool) -> Result<State, Failure> {
         let mut state = State { caller: self.caller.clone(), ..State::default() };
 
-        let mut accounts = vec![""];
-        for account in self.accounts.iter().filter(|it| is_selected(&it.name)) {
-            if account.state == AccountState::Enabled {
-                accounts.push(&account.name);
-            } else {
-                state.unread_accounts.insert(account.name.clone());
-            }
-        }
-
-        for account in accounts {
+        let names = self.accounts.iter().map(|account| account.name.as_str());
+        for account in std::iter::once("").chain(names.filter(|name| is_selected(name))) {
             let client = self.client.in_account(account);
             for kind in Kind::ALL.into_iter().filter(|it| it.is_in_account() != account.is_empty())
             {
@@ -91,13 +80,5 @@ impl Node {
             }
         }
         Ok(state)
-    }
-}
-
-impl State {
-    pub(super) fn warn_about_unread(&self, ui: Ui) {
-        for account in &self.unread_accounts {
-            ui.warn(&format!("the account {account} is disabled, so its objects were not read"));
-        }
     }
 }

@@ -72,8 +72,8 @@ pub(crate) struct Plan {
 }
 
 pub(crate) fn plan(desired: &[Resource], state: &State, options: Options) -> Plan {
-    let compared = desired.iter().filter(|it| !state.unread_accounts.contains(&it.key.account));
-    let mut changes: Vec<Change> = compared.filter_map(|it| change(it, state, options)).collect();
+    let mut changes: Vec<Change> =
+        desired.iter().filter_map(|it| change(it, state, options)).collect();
 
     // Activating a policy deactivates the previous one, which a request cannot do by itself.
     let is_inactive = |it: &Change| it.desired.as_ref().is_none_or(|it| it.spec["active"] != true);
@@ -90,7 +90,14 @@ pub(crate) fn plan(desired: &[Resource], state: &State, options: Options) -> Pla
 
 fn change(desired: &Resource, state: &State, options: Options) -> Option<Change> {
     let current = state.resources.get(&desired.key);
-    let differences = current.map(|current| differences(desired, current)).unwrap_or_default();
+    let mut differences = current.map(|current| differences(desired, current)).unwrap_or_default();
+
+    let is_user = desired.key.kind == Kind::User;
+    let lacks_password =
+        is_user && !desired.secrets.is_empty() && current.is_some_and(|it| it.secrets.is_empty());
+    if lacks_password {
+        differences.push("password: the user has none".to_owned());
+    }
 
     let action = if current.is_none() {
         Action::Create
@@ -104,8 +111,7 @@ fn change(desired: &Resource, state: &State, options: Options) -> Option<Change>
 
     // Users change their own passwords. Other secrets go with every change, because the node
     // requires them again when their destination changes.
-    let needs_secrets =
-        current.is_none() || options.update_secrets || desired.key.kind != Kind::User;
+    let needs_secrets = current.is_none() || options.update_secrets || !is_user || lacks_password;
 
     let change = Change::new(action, &desired.key, state);
     Some(Change { differences, desired: Some(desired.clone()), needs_secrets, ..change })

@@ -3,6 +3,7 @@
 
 use super::kinds::{Kind, Reference, Settings, with_settings};
 use super::node::{Node, State};
+use super::plan;
 use super::resource::{Key, Problem, Resource};
 use crate::exit::Failure;
 use crate::limits::PROBLEMS_SHOWN;
@@ -57,7 +58,7 @@ pub(crate) async fn problems(
             references.push(Reference { field: "account".to_owned(), key });
         }
         for Reference { field, key } in references {
-            if !known.contains(&key) && !state.unread_accounts.contains(&key.account) {
+            if !known.contains(&key) {
                 problems.push(
                     resource
                         .problem(&field, format!("neither the files nor the node have the {key}")),
@@ -65,7 +66,11 @@ pub(crate) async fn problems(
             }
         }
 
-        if current.is_none_or(|current| current.spec != resource.spec) {
+        if current.is_none_or(|current| !plan::differences(resource, current).is_empty()) {
+            if stays_disabled(&resource.key.account, desired, state) {
+                let message = "a disabled account accepts no changes; enable it first";
+                problems.push(resource.problem("account", message));
+            }
             problems.extend(with_settings!(kind, S => check::<S>(node, resource, current).await)?);
         }
     }
@@ -81,6 +86,14 @@ async fn check<S: Settings>(
     let mistake = resource.settings::<S>()?.check(&node.client, current.as_ref()).await?;
 
     Ok(mistake.map(|(field, message)| resource.problem(&field, message)))
+}
+
+fn stays_disabled(account: &str, desired: &[Resource], state: &State) -> bool {
+    let key = Key::new(Kind::Account, "", account);
+    let is_disabled = |account: &Resource| account.spec["disabled"] == true;
+
+    state.resources.get(&key).is_some_and(is_disabled)
+        && desired.iter().find(|it| it.key == key).is_none_or(is_disabled)
 }
 
 /// An account has exactly one active policy.

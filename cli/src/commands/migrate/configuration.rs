@@ -42,7 +42,7 @@ pub(super) struct Converted {
     pub(super) resources: Vec<Resource>,
     /// The secrets that Anchore returns: the URLs of webhooks.
     pub(super) secrets: Secrets,
-    /// The accounts whose data can be read.
+    /// The accounts whose images are copied.
     pub(super) accounts: Vec<String>,
 }
 
@@ -184,11 +184,6 @@ impl Reader<'_> {
         let disabled = account["state"] == "disabled";
         self.add("", &name, Account { email: text(account, "email"), disabled });
 
-        if disabled {
-            self.note_not_copied(format!("the users and data of {name}: the account is disabled"));
-            return Ok(());
-        }
-
         let anchore = self.anchore.in_account(&name);
         let results = [
             ("users", self.users(&name).await),
@@ -201,7 +196,11 @@ impl Reader<'_> {
             self.attempt(&format!("the {objects} in {name}"), result)?;
         }
 
-        self.converted.accounts.push(name);
+        if disabled {
+            self.note_not_copied(format!("the images of {name}: the account is disabled"));
+        } else {
+            self.converted.accounts.push(name);
+        }
         Ok(())
     }
 

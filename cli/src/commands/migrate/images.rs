@@ -4,20 +4,15 @@
 //! copied one at a time, oldest first, and tags that still differ are corrected at the end.
 
 use super::Migration;
-use super::anchore::{items, text};
+use super::anchore::text;
+use super::documents::Documents;
 use crate::exit::Failure;
-use crate::parts::Parts;
 use crate::text::{count, short_digest};
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use futures::{StreamExt, TryStreamExt, stream};
 use kedge_api::anchore::archives::ListAnalysisArchive;
 use kedge_api::anchore::content::GetImageSbomNativeJson;
-use kedge_api::anchore::images::{AnchoreImage, GetImage, ListImages, ListImagesQuery};
+use kedge_api::anchore::images::{ListImages, ListImagesQuery};
 use kedge_api::anchore::summaries::{ImageTagsQuery, SummaryImageTags};
-use kedge_api::kedge::imports::{ImageImportRequest, ImportImage};
-use kedge_client::Request;
-use serde::Deserialize;
 use serde_json::Value;
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -221,13 +216,7 @@ async fn point_back(migration: &Migration<'_>, tagged: &Tagged) -> Result<(), Fa
         .node
         .bytes(GetImageSbomNativeJson { image_digest: tagged.digest.clone() })
         .await?;
-    send(migration, tagged, &Documents { image: Value::Null, sbom }).await
-}
-
-/// What Anchore has of an image.
-struct Documents {
-    image: Value,
-    sbom: Vec<u8>,
+    Documents::of_sbom(sbom).send(migration, tagged).await
 }
 
 async fn import(
@@ -237,71 +226,8 @@ async fn import(
 ) -> Result<(), Failure> {
     let documents = match cached.take() {
         Some(documents) => documents,
-        None => {
-            let image =
-                migration.anchore.get(GetImage { image_digest: tagged.digest.clone() }).await?;
-            let sbom = migration
-                .anchore
-                .bytes(GetImageSbomNativeJson { image_digest: tagged.digest.clone() })
-                .await?;
-            Documents { image, sbom }
-        }
+        None => Documents::read(&migration.anchore, &tagged.digest).await?,
     };
 
-    send(migration, tagged, cached.insert(documents)).await
-}
-
-/// The parts of a Syft document that hold the image's own documents, in Base64.
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct SyftDocument {
-    source: Value,
-}
-
-async fn send(
-    migration: &Migration<'_>,
-    tagged: &Tagged,
-    documents: &Documents,
-) -> Result<(), Failure> {
-    let Documents { image, sbom } = documents;
-    let decoded =
-        |value: &Value| STANDARD.decode(value.as_str()?).ok().filter(|bytes| !bytes.is_empty());
-
-    let annotations = image["annotations"].as_object().into_iter().flatten().map(|(key, value)| {
-        (key.clone(), Some(value.as_str().map_or_else(|| value.to_string(), str::to_owned)))
-    });
-    let request = ImageImportRequest {
-        tags: vec![tagged.tag.clone()],
-        digest: Some(tagged.digest.clone()),
-        parent_digest: image["parent_digest"].as_str().map(str::to_owned),
-        annotations: annotations.collect(),
-        ..ImageImportRequest::default()
-    };
-
-    let source = serde_json::from_slice::<SyftDocument>(sbom).unwrap_or_default().source;
-    let metadata =
-        if source["metadata"].is_object() { &source["metadata"] } else { &source["target"] };
-
-    // kedge derives a guessed Dockerfile from the configuration itself. It keeps that of a known image.
-    let is_actual = image["image_content"]["metadata"]["dockerfile_mode"] == "Actual";
-    let is_known = async || {
-        migration.node.send(GetImage { image_digest: tagged.digest.clone() }).await.is_ok()
-    };
-    let dockerfile = items(&image["image_detail"]).iter().find_map(|it| decoded(&it["dockerfile"]));
-    let dockerfile = if is_actual && !is_known().await { dockerfile } else { None };
-
-    let mut parts = Parts::new()?;
-    parts.put("request", Some(serde_json::to_vec(&request).map_err(Failure::error)?));
-    parts.put("sbom", Some(sbom.clone()));
-    parts.put("config", decoded(&metadata["config"]));
-    parts.put("dockerfile", dockerfile);
-
-    let (media_type, bytes) = parts.finish();
-    let response =
-        migration.node.fetch(Request::new(ImportImage {}).with_body(&media_type, bytes)).await?;
-
-    match migration.node.json::<AnchoreImage>(&response.bytes)?.kedge_pending_approval {
-        Some(waiver) => Err(Failure::error(format!("the import awaits approval as {waiver}"))),
-        None => Ok(()),
-    }
+    cached.insert(documents).send(migration, tagged).await
 }

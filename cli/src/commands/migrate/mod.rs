@@ -1,13 +1,14 @@
 //! `kedgectl migrate`: copies a deployment of Anchore Enterprise (`docs/reference/migration.md`).
 //!
 //! `anchore` reads from its API. `configuration` converts its settings to the files of
-//! `kedgectl config`, and `setup` applies them. `images` and `records` copy the data of one account,
-//! and `compare` evaluates each image on both sides. Every step skips what the node already has,
+//! `kedgectl config`, and `setup` applies them. `images`, `documents` and `records` copy the data of
+//! one account, and `compare` evaluates each image on both sides. Every step skips what the node already has,
 //! so a second run resumes the first.
 
 mod anchore;
 mod compare;
 mod configuration;
+mod documents;
 mod images;
 mod pause;
 mod records;
@@ -180,7 +181,11 @@ async fn migrate(
     let mut changes = setup::plan(&node, directory, &args.only, &converted.secrets, report).await?;
 
     pause::pause(session.ui, &node, &converted.accounts, directory).await?;
-    let late = changes.extract_if(.., |change| setup::is_late(change)).collect();
+    let late = changes
+        .extract_if(.., |change| {
+            setup::is_late(change) && converted.accounts.contains(&change.key.account)
+        })
+        .collect();
     setup::apply(session.ui, &node, changes, report).await?;
 
     let migrations = converted.accounts.iter().map(|account| Migration {

@@ -55,7 +55,7 @@ pub(super) async fn plan(
         for (_, cause) in &missing {
             report.needs_secret.push(match key.kind {
                 Kind::User => {
-                    format!("{key}: run 'kedgectl user set-password {}'", shell(&key.name))
+                    format!("{key}: cannot log in, because {cause}; or run 'kedgectl user set-password {}'", shell(&key.name))
                 }
                 _ => format!("{key}: not applied, because {cause}"),
             });
@@ -65,7 +65,13 @@ pub(super) async fn plan(
         if is_waiting && key.kind == Kind::Registry && change.action == Action::Create {
             waiting_registries.push(key.clone());
         }
-        !is_waiting
+
+        // An existing user that only lacks its password has nothing to apply yet.
+        let lacks_only_password = change.action == Action::Update && !missing.is_empty() && change.differences.len() == 1;
+        if lacks_only_password {
+            report.count(key.kind.noun(), false);
+        }
+        !is_waiting && !lacks_only_password
     });
     Ok(changes)
 }
@@ -95,6 +101,12 @@ async fn remove_unknown_roles(
                 grant["role"], grant["account"]
             );
             report.borrow_mut().not_copied.push(line);
+        }
+
+        if roles.is_empty()
+            && let Some(fields) = spec.as_object_mut()
+        {
+            fields.remove("roles");
         }
     }
     Ok(())

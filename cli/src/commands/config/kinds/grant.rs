@@ -5,7 +5,6 @@ use crate::commands::config::node::Node;
 use crate::commands::config::resource::Key;
 use crate::exit::Failure;
 use crate::text;
-use kedge_api::anchore::accounts::AccountState;
 use kedge_api::anchore::groups::{ListUserGroupUsers, ListUserGroups, UserGroup, UserGroupsQuery};
 use kedge_api::kedge::roles::{ListAccountsMembers, MembersQuery};
 use kedge_api::kedge::team_roles::{
@@ -149,7 +148,7 @@ impl Grants {
             grants.groups.push((group, users.items.into_iter().map(|it| it.username).collect()));
         }
 
-        for account in node.accounts.iter().filter(|it| it.state == AccountState::Enabled) {
+        for account in &node.accounts {
             grants.read_teams(&client.in_account(&account.name), &account.name).await?;
         }
         Ok(grants)

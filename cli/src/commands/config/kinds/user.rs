@@ -11,7 +11,8 @@ use kedge_api::anchore::groups::{
 };
 use kedge_api::anchore::roles::{DeleteMemberQuery, DeleteRoleUser};
 use kedge_api::anchore::users::{
-    CreateUserCredential, CredentialKind, CredentialRequest, DeleteUser, ListUsers, Secret,
+    CreateUserCredential, CredentialKind, CredentialRequest, DeleteCredentialQuery, DeleteUser,
+    DeleteUserCredential, ListUsers, Secret,
 };
 use kedge_api::kedge::roles::{GrantRequest, GrantRole};
 use kedge_api::kedge::users::{CreateUserWithRole, NewUserRequest};
@@ -131,21 +132,31 @@ impl User {
         }
     }
 
-    /// A user without a password or provider gets a random password, and can use only API keys.
+    /// Without a password or provider, the user can log in only with API keys.
     async fn create(&self, update: &Update<'_, Self>) -> Result<(), Failure> {
+        let account_name = update.key.account.clone();
+        let password = update.secret(PASSWORD);
+
+        // The operation requires a password, so such a user briefly has a random one.
+        let has_no_login = password.is_none() && self.provider.is_empty();
         let random = Secret::new(kedge_client::fresh_key()?);
-        let password = update.secret(PASSWORD).or(self.provider.is_empty().then_some(random));
 
         let body = NewUserRequest {
             username: update.name(),
-            password,
+            password: password.or(has_no_login.then_some(random)),
             idp_name: some(&self.provider),
             role: self.administrator.then(|| FULL_CONTROL.to_owned()),
         };
-        Ok(update
-            .client
-            .send(CreateUserWithRole { account_name: update.key.account.clone(), body })
-            .await?)
+        update.client.send(CreateUserWithRole { account_name: account_name.clone(), body }).await?;
+
+        if has_no_login {
+            let query = DeleteCredentialQuery { credential_type: CredentialKind::Password };
+            update
+                .client
+                .send(DeleteUserCredential { account_name, username: update.name(), query })
+                .await?;
+        }
+        Ok(())
     }
 }
 

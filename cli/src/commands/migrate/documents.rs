@@ -1,0 +1,159 @@
+//! The documents of one image, as Anchore has them and as the node imports them.
+
+use super::Migration;
+use super::anchore::{Anchore, items};
+use super::images::Tagged;
+use crate::exit::{Exit, Failure};
+use crate::parts::Parts;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use kedge_api::anchore::content::{GetImageMetadataByType, GetImageSbomNativeJson};
+use kedge_api::anchore::images::{AnchoreImage, GetImage};
+use kedge_api::kedge::imports::{ImageImportRequest, ImportImage};
+use kedge_client::Request;
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+#[derive(Default)]
+pub(super) struct Documents {
+    /// Anchore's record of the image.
+    image: Value,
+    sbom: Vec<u8>,
+    manifest: Option<Vec<u8>>,
+    config: Option<Vec<u8>>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct SbomHeader {
+    /// In Syft's format.
+    source: Value,
+    /// In kedge's format.
+    target: Value,
+}
+
+impl Documents {
+    pub(super) fn of_sbom(sbom: Vec<u8>) -> Self {
+        Self { sbom, ..Self::default() }
+    }
+
+    pub(super) async fn read(anchore: &Anchore, digest: &str) -> Result<Self, Failure> {
+        let image = anchore.get(GetImage { image_digest: digest.to_owned() }).await?;
+        let sbom =
+            anchore.bytes(GetImageSbomNativeJson { image_digest: digest.to_owned() }).await?;
+
+        // Syft embeds the image's own documents. Before its schema 11, `metadata` was `target`.
+        let header = serde_json::from_slice::<SbomHeader>(&sbom).unwrap_or_default();
+        let places = [&header.source["metadata"], &header.source["target"], &header.target];
+        let embedded = places.into_iter().find(|it| it.is_object()).unwrap_or(&Value::Null);
+
+        let manifest = match decoded(&embedded["manifest"]) {
+            Some(manifest) => Some(manifest),
+            None => metadata(anchore, digest, "manifest").await?,
+        };
+        let config = match decoded(&embedded["config"]) {
+            Some(config) => Some(config),
+            None => metadata(anchore, digest, "docker_history")
+                .await?
+                .and_then(|it| config_of(&it, embedded)),
+        };
+
+        // With a configuration, the node takes the sizes of the layers from the manifest.
+        let has_layers = |bytes: &Vec<u8>| {
+            serde_json::from_slice::<Value>(bytes).is_ok_and(|it| !items(&it["layers"]).is_empty())
+        };
+        let (manifest, config) = manifest.filter(has_layers).zip(config).unzip();
+
+        Ok(Self { image, sbom, manifest, config })
+    }
+
+    pub(super) async fn send(
+        &self,
+        migration: &Migration<'_>,
+        tagged: &Tagged,
+    ) -> Result<(), Failure> {
+        let node = &migration.node;
+
+        let annotations =
+            self.image["annotations"].as_object().into_iter().flatten().map(|(key, value)| {
+                (key.clone(), Some(value.as_str().map_or_else(|| value.to_string(), str::to_owned)))
+            });
+        let request = ImageImportRequest {
+            tags: vec![tagged.tag.clone()],
+            digest: Some(tagged.digest.clone()),
+            parent_digest: self.image["parent_digest"].as_str().map(str::to_owned),
+            annotations: annotations.collect(),
+            ..ImageImportRequest::default()
+        };
+
+        // The node rejects another Dockerfile for an image that it has.
+        let mut dockerfile = self.dockerfile();
+        if dockerfile.is_some()
+            && node.send(GetImage { image_digest: tagged.digest.clone() }).await.is_ok()
+        {
+            dockerfile = None;
+        }
+
+        let mut parts = Parts::new()?;
+        parts.put("request", Some(serde_json::to_vec(&request).map_err(Failure::error)?));
+        parts.put("sbom", Some(self.sbom.clone()));
+        parts.put("manifest", self.manifest.clone());
+        parts.put("config", self.config.clone());
+        parts.put("dockerfile", dockerfile);
+
+        let (media_type, bytes) = parts.finish();
+        let response =
+            node.fetch(Request::new(ImportImage {}).with_body(&media_type, bytes)).await?;
+
+        match node.json::<AnchoreImage>(&response.bytes)?.kedge_pending_approval {
+            Some(waiver) => Err(Failure::error(format!("the import awaits approval as {waiver}"))),
+            None => Ok(()),
+        }
+    }
+
+    /// Returns a Dockerfile that a user supplied. The node guesses one from the history itself.
+    fn dockerfile(&self) -> Option<Vec<u8>> {
+        let is_actual = self.image["image_content"]["metadata"]["dockerfile_mode"] == "Actual";
+        let details = items(&self.image["image_detail"]);
+
+        details.iter().filter(|_| is_actual).find_map(|detail| decoded(&detail["dockerfile"]))
+    }
+}
+
+fn decoded(base64: &Value) -> Option<Vec<u8>> {
+    STANDARD.decode(base64.as_str()?).ok().filter(|bytes| !bytes.is_empty())
+}
+
+async fn metadata(anchore: &Anchore, digest: &str, kind: &str) -> Result<Option<Vec<u8>>, Failure> {
+    let operation =
+        GetImageMetadataByType { image_digest: digest.to_owned(), metadata_type: kind.to_owned() };
+
+    match anchore.get(operation).await {
+        Ok(response) => Ok(decoded(&response["metadata"])),
+        Err(failure) if failure.exit == Exit::NotFound => Ok(None),
+        Err(failure) => Err(failure),
+    }
+}
+
+/// Builds a configuration from the image's history, which the Dockerfile rules of a policy need.
+/// `embedded` is the SBOM's description of the image.
+fn config_of(history: &[u8], embedded: &Value) -> Option<Vec<u8>> {
+    let history: Vec<Value> = serde_json::from_slice(history).ok()?;
+    let steps = history.iter().map(|step| {
+        let command = step["created_by"].as_str().or(step["CreatedBy"].as_str());
+        let is_empty = step["empty_layer"] == true || step["Id"] == "<missing>";
+        json!({"created_by": command, "empty_layer": is_empty})
+    });
+    let layers = items(&embedded["layers"]).iter();
+    let diff_ids: Vec<_> = layers.map(|it| it.get("diff_id").unwrap_or(&it["digest"])).collect();
+    let platform = embedded.get("platform").unwrap_or(embedded);
+
+    let config = json!({
+        "architecture": platform["architecture"].as_str()?,
+        "os": platform["os"].as_str()?,
+        "config": {"Labels": embedded["labels"]},
+        "rootfs": {"type": "layers", "diff_ids": diff_ids},
+        "history": steps.collect::<Vec<_>>(),
+    });
+    (!history.is_empty()).then(|| config.to_string().into_bytes())
+}
