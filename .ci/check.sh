@@ -51,6 +51,7 @@ check_failpoints() {
 check_end_to_end() {
   .ci/e2e.sh
   .ci/anchorectl.sh
+  .ci/migration.sh
 }
 
 # Runs a script that exits with 75 if it cannot install its tools. The marker file reports that skip.

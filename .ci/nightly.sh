@@ -53,6 +53,7 @@ part backups .ci/backups.sh
 part amazon .ci/amazon.sh
 part notifications bash -c 'cargo build --workspace --bins --locked --quiet && .ci/notifications.sh --oauth'
 part migration bash -c 'cargo build --workspace --bins --locked --quiet && .ci/anchorectl/migration.sh'
+part large-migration .ci/migration.sh 1000
 part windows .ci/windows.sh
 part ecs .ci/ecs.sh
 part registries .ci/registries.sh

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs the shell blocks of docs/guides/migrate-from-anchore.md over TLS. A second kedge node takes the place of
-# Anchore. The script replaces the host names, POLICY_ID and the link's directory, and exports the printed API key.
+# Anchore. The script replaces the host names and the secret's name, and exports the printed API key.
 #
 # env:   KEDGE, KEDGECTL, MKIMAGE   binaries to use (default: those in target/debug)
 # needs: docker-registry, skopeo, jq, curl, openssl, htpasswd (apache2-utils)
@@ -16,8 +16,8 @@ cleanup() {
   rm -rf "$work"
 }
 trap cleanup EXIT
-mkdir "$work"/{bin,compat}
-for name in bin/kedgectl compat/anchorectl; do ln -s "$(realpath "${KEDGECTL:-$debug/kedgectl}")" "$work/$name"; done
+mkdir "$work/bin"
+ln -s "$(realpath "${KEDGECTL:-$debug/kedgectl}")" "$work/bin/kedgectl"
 cd "$work"
 unset "${!ANCHORECTL_@}" "${!KEDGE_@}"
 secret=Canary-$RANDOM$RANDOM-$RANDOM$RANDOM
@@ -41,7 +41,7 @@ docker-registry serve registry.yaml >registry.log 2>&1 &
 pids+=($!)
 curl -s --retry 30 --retry-delay 1 --retry-connrefused "https://$registry/" >/dev/null
 "${MKIMAGE:-$debug/mkimage}" image --layer "$root/.ci/e2e/root" >/dev/null
-for name in web api; do skopeo copy -q --dest-creds "bot:$secret" oci:image "docker://$registry/shop/$name:1"; done
+skopeo copy -q --dest-creds "bot:$secret" oci:image "docker://$registry/shop/web:1"
 
 printf '[tls]\ncertificate_file = "%s/tls.crt"\nkey_file = "%s/tls.key"\n' "$work" "$work" >kedge.toml
 log_in_to_new_node() {
@@ -54,16 +54,19 @@ kedgectl account add team-a
 kedgectl --account team-a registry add "$registry" --username bot --password-stdin <password.txt
 kedgectl policy init | jq '.id = "copied" | (.. | objects | select(.gate).action) = "WARN"' >source.json
 kedgectl --account team-a policy add source.json --activate
+kedgectl --account team-a image add "$registry/shop/web:1" --wait
 log_in_to_new_node target
+kedgectl migrate "$source_url" preview --write-only
+variable=$(sed -n 's/^ *env: //p' preview/accounts/team-a/registries/*)
 
 # shellcheck disable=SC2016 # The backticks are Markdown, and guide.sh expands the substitution.
 sed -n '/```sh/,/```$/{/```/!p}' "$root/docs/guides/migrate-from-anchore.md" |
   sed -e "s|https://anchore.example.com|$source_url|; s|registry.example.com|$registry|" \
-    -e "s|POLICY_ID|copied|; s|/usr/lib/kedge/compat|$work/compat|" \
+    -e "s|SECRET_NAME_FROM_THE_REPORT|$variable|" \
     -e 's|^kedgectl integration add ci .*|export $(& \| grep ^KEDGE_)|' >guide.sh
 if grep example.com guide.sh; then die "the guide has a host that this script does not replace"; fi
-KEDGE_USER_PASSWORD=$secret bash -euo pipefail guide.sh </dev/null >output 2>&1 || die "the guide failed: $(tail -n 20 output)"
-for expected in "^$registry.docker_v2.bot$" '^copied.true$' CVE-2026-990001 '^Policy ID: copied$' '^Evaluation: pass$'; do
+bash -euo pipefail guide.sh </dev/null >output 2>&1 || die "the guide failed: $(tail -n 20 output)"
+for expected in "$variable" 'verdict is equal for 1 of 1' CVE-2026-990001 '^Policy ID: copied$' '^Evaluation: pass$'; do
   grep -q "$expected" output || die "the guide did not print $expected"
 done
 echo "ok: the migration guide"

@@ -130,4 +130,32 @@ steps=$(sed -n 's/.*command: \[\(.*\)\], args: \[\(.*\)\]}$/\1 \2/p' "$pipelines
   sed "s/,//g; s|\$(params.image)|127.0.0.1:$port/team/app:1|")
 pipeline tekton 2 "$steps" "PATH=$work/bin:/usr/bin:/bin" "KEDGE_URL=$node_url" "KEDGE_API_KEY=$key"
 grep -q CVE-2026-990001 "$work/pipeline.log" || die "the task of Tekton does not say what stops the image"
-echo "ok: the lines of GitHub, GitLab, Azure, Jenkins and Tekton run"
+
+# The templates download kedgectl from the node.
+sum=$(sha256sum "$kedgectl" | cut -d ' ' -f 1)
+inputs=("KEDGE_URL=$node_url" "KEDGE_IMAGE=sbom:$sbom" KEDGE_FAIL_ON=critical)
+fetching gitlab-node KEDGE_SHA256 "$gitlab" "${inputs[@]}"
+fetching azure-node KEDGE_SHA256 "$azure" "${inputs[@]}" "AGENT_TEMPDIRECTORY=$work/agent-node"
+fetching github-node INPUT_SHA256 "$pipelines/scan.sh" "INPUT_SBOM=$sbom" "INPUT_URL=$node_url" "RUNNER_TEMP=$work/runner" \
+  "GITHUB_OUTPUT=$work/outputs"
+pipeline jenkins-node 2 "$jenkins" "KEDGE_URL=$node_url" "IMAGE=sbom:$sbom" "WORKSPACE=$work/jenkins-node" \
+  "PATH=/usr/bin:/bin:$work/jenkins-node/.kedge"
+
+# The lines of Anchore's published pipelines, from the download to the gate.
+anchore=$(
+  cat <<'LINES'
+curl -k -sSfL "${ANCHORECTL_URL}v2/system/anchorectl?operating_system=linux&architecture=amd64" -H "accept: */*" | tar -zx -C . anchorectl
+./anchorectl system status
+./anchorectl registry add "$REGISTRY" --username bot --secure-connection=false --validate=false
+./anchorectl image add --wait "$IMAGE"
+./anchorectl image add --wait --from registry "$IMAGE"
+./anchorectl image vulnerabilities "$IMAGE"
+ANCHORECTL_FORMAT=json ./anchorectl image vulnerabilities "$IMAGE" >vulnerabilities.json
+ANCHORECTL_FAIL_BASED_ON_RESULTS=true ./anchorectl image check --detail "$IMAGE"
+LINES
+)
+pipeline anchore 1 "$anchore" "ANCHORECTL_URL=$node_url/" ANCHORECTL_USERNAME=admin "ANCHORECTL_PASSWORD=$password" \
+  ANCHORECTL_REGISTRY_PASSWORD=unused "REGISTRY=127.0.0.1:$port" "IMAGE=127.0.0.1:$port/team/app:1"
+grep -q '^Evaluation: fail$' "$work/pipeline.log" || die "Anchore's lines did not reach the gate"
+grep -q CVE-2026-990001 "$work/anchore/vulnerabilities.json"
+echo "ok: the lines of GitHub, GitLab, Azure, Jenkins, Tekton and Anchore run"

@@ -426,6 +426,15 @@ mod tests {
     }
 
     #[test]
+    fn a_file_in_the_format_of_anchore_names_our_setting() {
+        let hint = fault("service_dir: /anchore\nallow_awsecr_iam_auto: True\n").hint;
+        assert!(hint.contains("`allow_awsecr_iam_auto = true` in the table `[work.registries]`"));
+        assert!(parse("x", "[work.registries]\nallow_awsecr_iam_auto = true\n").is_ok());
+
+        assert!(fault("log_level: INFO\n").hint.contains("not YAML"));
+    }
+
+    #[test]
     fn defaults_are_valid_and_round_trip() {
         let config = load(&Flags::default(), &Environment::new()).unwrap();
         assert_eq!(config, Config::default());

@@ -76,6 +76,9 @@ impl Refusal {
             refusal.kedge_code.clone_from(&refusal.code);
             refusal.message = problem.detail;
             refusal.request_id = problem.request_id;
+        } else if let Ok(other) = serde_json::from_slice::<serde_json::Value>(bytes) {
+            // In the contract, every field of an error is optional.
+            other["message"].as_str().unwrap_or_default().clone_into(&mut refusal.message);
         }
         refusal
     }
@@ -91,6 +94,11 @@ impl Refusal {
 #[cfg(test)]
 mod tests {
     use super::Refusal;
+
+    #[test]
+    fn an_error_needs_only_a_message() {
+        assert_eq!(Refusal::read(500, br#"{"message":"disk full"}"#).message, "disk full");
+    }
 
     #[test]
     fn both_error_bodies_are_read() {

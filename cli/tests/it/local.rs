@@ -106,6 +106,16 @@ fn report_paths_start_at_the_root_of_the_repository() {
 }
 
 #[test]
+fn a_gitlab_report_names_the_image_of_the_default_branch() {
+    let mut home = scanned();
+    home.set("CS_DEFAULT_BRANCH_IMAGE", "registry.example.com/app:main");
+
+    let report = home.ok(&["scan", "app.tar", "-o", "gitlab"]).json();
+    let location = &report["vulnerabilities"][0]["location"];
+    assert_eq!(location["default_branch_image"], "registry.example.com/app:main");
+}
+
+#[test]
 fn other_programs_get_reports_in_their_formats() {
     let home = scanned();
     let report = |format: &str| home.ok(&["scan", "app.tar", "-q", "-o", format]);

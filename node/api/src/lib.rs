@@ -27,6 +27,7 @@ pub mod kedge;
 
 pub mod contract;
 pub mod error;
+pub mod names;
 pub mod openapi;
 pub mod query;
 #[cfg(test)]

@@ -11,7 +11,7 @@ pub const KEYS_NAMED_MAX: usize = 10;
 /// A longer password is rejected without being hashed. 128 four-byte characters fit.
 pub const PASSWORD_BYTES_MAX: usize = 1_024;
 /// Bytes of a user or account name (contract: 128 characters, all of them ASCII).
-pub const NAME_BYTES_MAX: usize = 128;
+pub const NAME_BYTES_MAX: usize = kedge_api::names::NAME_BYTES_MAX;
 /// How long a login waits for a free hashing thread. Hashing is deliberately slow, and a longer queue
 /// would only delay every login.
 pub const PASSWORD_WAIT: Duration = Duration::from_secs(5);

@@ -1,5 +1,6 @@
 //! References to secrets, which are resolved only when a change needs them.
 
+use super::kinds::Kind;
 use super::plan::{Action, Change};
 use super::resource::{Key, Resource};
 use super::validate;
@@ -8,6 +9,7 @@ use crate::exit::Failure;
 use crate::limits::PASSWORD_BYTES_MAX;
 use crate::ui::Ui;
 use kedge_api::anchore::users::Secret;
+use kedge_api::password::weakness;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::io::Read;
@@ -50,6 +52,13 @@ impl SecretReference {
     }
 }
 
+fn require_strong(key: &Key, secret: Secret) -> Result<Secret, String> {
+    match weakness(secret.expose(), &key.name) {
+        Some(cause) if key.kind == Kind::User => Err(cause),
+        Some(_) | None => Ok(secret),
+    }
+}
+
 fn read_secret(path: &Path) -> Result<Secret, String> {
     let mut bytes = Vec::new();
     std::fs::File::open(path)
@@ -85,7 +94,9 @@ impl Secrets {
         let mut missing = Vec::new();
         for (name, reference) in secrets.iter().filter(|_| change.needs_secrets) {
             let known = self.0.get(&(key.clone(), name.clone())).cloned();
-            match reference.resolve(&origin.path).or_else(|cause| known.ok_or(cause)) {
+            let secret = reference.resolve(&origin.path).or_else(|cause| known.ok_or(cause));
+
+            match secret.and_then(|secret| require_strong(key, secret)) {
                 Ok(secret) => drop(change.secrets.insert(name.clone(), secret)),
                 Err(cause) => missing.push((name.clone(), cause)),
             }

@@ -9,6 +9,7 @@ use crate::exit::Failure;
 use crate::limits::PROBLEMS_SHOWN;
 use crate::text;
 use kedge_api::anchore::roles::ListRoles;
+use kedge_api::names;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 
@@ -44,11 +45,11 @@ pub(crate) async fn problems(
         let current = state.resources.get(&resource.key);
         let kind = resource.key.kind;
 
-        if kind == Kind::Role
-            && current.is_none()
-            && roles.iter().any(|it| it.name == resource.key.name)
-        {
-            problems.push(resource.problem("name", "a built-in role cannot be changed"));
+        if current.is_none() {
+            if kind == Kind::Role && roles.iter().any(|it| it.name == resource.key.name) {
+                problems.push(resource.problem("name", "a built-in role cannot be changed"));
+            }
+            problems.extend(check_name(resource).err().map(|it| resource.problem("name", it)));
         }
 
         let mut references =
@@ -75,6 +76,23 @@ pub(crate) async fn problems(
         }
     }
     Ok(problems)
+}
+
+/// The other kinds check their names with their settings.
+fn check_name(Resource { key, spec, .. }: &Resource) -> Result<(), &'static str> {
+    match key.kind {
+        Kind::Account => names::check_account_name(&key.name),
+        Kind::User if spec["provider"].is_string() => names::check_external_user_name(&key.name),
+        Kind::User | Kind::Group | Kind::Role => names::check_user_name(&key.name),
+        Kind::Registry
+        | Kind::Signer
+        | Kind::Policy
+        | Kind::NotificationEndpoint
+        | Kind::Team
+        | Kind::TeamRules
+        | Kind::AdmissionWebhook
+        | Kind::Watch => Ok(()),
+    }
 }
 
 async fn check<S: Settings>(

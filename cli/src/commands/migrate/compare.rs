@@ -13,6 +13,7 @@ use kedge_api::anchore::vulnerabilities::{
     GetImageVulnerabilitiesByDigest, NOT_CHECKED, VulnerabilitiesQuery,
 };
 use kedge_api::operation::Operation;
+use kedge_artifact::enrichment::KEV_MISSING;
 use serde_json::Value;
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -200,9 +201,13 @@ fn finding_difference(theirs: &Value, ours: &Value) -> Option<(String, Vec<Strin
         reasons.extend((!only.is_empty()).then(|| format!("only {side} has {}", listed(only))));
     }
 
-    let gaps = items(&ours["kedge_not_checked"]);
+    // A gap can explain only a finding that kedge lacks.
+    let gaps = items(&ours["kedge_not_checked"]).iter();
+    let gaps: Vec<_> =
+        gaps.filter(|it| !only_theirs.is_empty() && it["code"] != KEV_MISSING).collect();
     reasons.extend(gaps.iter().map(|gap| format!("kedge did not check: {}", text(gap, "message"))));
-    if gaps.is_empty() {
+
+    if gaps.is_empty() || !only_ours.is_empty() {
         reasons.push(
             "the feeds or matching rules differ; 'kedgectl image explain IMAGE ID' shows why"
                 .to_owned(),

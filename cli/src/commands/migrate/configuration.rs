@@ -32,6 +32,7 @@ use kedge_api::anchore::saml::ListIdps;
 use kedge_api::anchore::subscriptions::{ListSubscriptions, ListSubscriptionsQuery};
 use kedge_api::anchore::users::{ListUsers, Secret};
 use kedge_api::kedge::notifications::Selector;
+use kedge_api::names::check_email;
 use serde_json::Value;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -182,7 +183,10 @@ impl Reader<'_> {
     async fn account(&mut self, account: &Value) -> Result<(), Failure> {
         let name = text(account, "name");
         let disabled = account["state"] == "disabled";
-        self.add("", &name, Account { email: text(account, "email"), disabled });
+
+        // The default of the admin account, admin@myanchore, is not an address.
+        let email = Some(text(account, "email")).filter(|it| check_email(it).is_ok());
+        self.add("", &name, Account { email: email.unwrap_or_default(), disabled });
 
         let anchore = self.anchore.in_account(&name);
         let results = [

@@ -5,12 +5,12 @@ use crate::error::AppError;
 use crate::findings::policies::document_bytes;
 use crate::handler::Handlers;
 use crate::identity::{Identity, Need};
-use crate::text::{check_account_name, check_email};
 use kedge_api::anchore::accounts::{
     Account, AccountCreationRequest, AccountInfo, AccountKind, AccountState, AccountStatus,
     CreateAccount, DeleteAccount, GetAccount, GetUsersAccount, ListAccounts, ListAccountsQuery,
     Operations, UpdateAccount, UpdateAccountState,
 };
+use kedge_api::names::{check_account_name, check_email};
 use kedge_cluster::Handle;
 use kedge_model::account as model;
 use kedge_model::command::{self, Command, PolicySeed, Response};
@@ -58,9 +58,9 @@ async fn create_account(
     CreateAccount { body }: CreateAccount,
 ) -> Result<Account, AppError> {
     let AccountCreationRequest { name, email } = body;
-    check_account_name(&name)?;
+    check_account_name(&name).map_err(AppError::invalid)?;
     let email = email.filter(|email| !email.is_empty());
-    email.as_deref().map_or(Ok(()), check_email)?;
+    email.as_deref().map_or(Ok(()), check_email).map_err(AppError::invalid)?;
     let name = AccountName(name);
     let create = command::CreateAccount {
         data_key: new_data_key(cx, &name)?,
@@ -88,7 +88,7 @@ async fn update_account(
     let account = AccountName(name);
     let Some(email) = email else { return existing_account(cx, &account).await.map(to_api) };
     if !email.is_empty() {
-        check_email(&email)?;
+        check_email(&email).map_err(AppError::invalid)?;
     }
     change_account(cx, caller, Command::UpdateAccount { account, email }).await
 }

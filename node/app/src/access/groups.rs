@@ -5,7 +5,6 @@ use crate::Context;
 use crate::error::AppError;
 use crate::handler::Handlers;
 use crate::identity::Identity;
-use crate::text::check_user_name;
 use kedge_api::anchore::groups::{
     AddUserGroupRoles, AddUserGroupUsers, CreateUserGroup, DeleteUserGroup, DeleteUserGroupRole,
     DeleteUserGroupUsers, GetUserGroup, GroupRole, ListMyUserGroups, ListUserGroupRoles,
@@ -14,6 +13,7 @@ use kedge_api::anchore::groups::{
     UserGroupRolesQuery, UserGroupUser, UserGroupUsers, UserGroupUsersPost, UserGroupUsersQuery,
     UserGroupsQuery,
 };
+use kedge_api::names::check_user_name;
 use kedge_model::group::{Answer, Change, Group, GroupId, Membership};
 use kedge_model::permission::Permission;
 use kedge_model::rejection::{Rejection, RejectionCode};
@@ -77,7 +77,7 @@ async fn create_user_group(
 ) -> Result<UserGroup, AppError> {
     let UserGroupPost { name, description } = body;
     // The API contract has the same pattern for group names and user names.
-    check_user_name(&name)?;
+    check_user_name(&name).map_err(AppError::invalid)?;
     let id = new_id()?;
     change_group(cx, caller, Change::Create { id, name, description }).await.map(to_api)
 }

@@ -17,8 +17,8 @@ use crate::limits::{
     NAME_BYTES_MAX, PROVIDER_DOMAIN_BYTES_MAX, PROVIDER_DOMAINS_MAX, PROVIDER_LABEL_CHARS_MAX,
     PROVIDER_NAME_BYTES_MAX, PROVIDER_SECRET_BYTES_MAX,
 };
-use crate::text::is_domain;
 use kedge_actors::identities::Source;
+use kedge_api::names::is_domain;
 use kedge_identity::{Error, ldap, openid};
 use kedge_model::group::GroupId;
 use kedge_model::permission::Permission;

@@ -12,7 +12,6 @@ use crate::error::AppError;
 use crate::handler::{Request, Response};
 use crate::identity::Identity;
 use crate::limits::SIGN_ON_TTL_MS;
-use crate::text::check_external_user_name;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use kedge_actors::identities::{Source, known_groups};
@@ -20,6 +19,7 @@ use kedge_api::anchore::users as api;
 use kedge_api::kedge::providers::{
     BeginSignOn, FinishSignOn, ListSignOn, SignOn, SignOnBegun, SignOnList, SignOnReturned,
 };
+use kedge_api::names::check_external_user_name;
 use kedge_artifact::time::Timestamp;
 use kedge_identity::ldap::Directory;
 use kedge_identity::{Error, Person, Secret, openid, saml};

@@ -9,6 +9,7 @@ use kedge_api::anchore::accounts::{
     AccountCreationRequest, AccountInfo, AccountState, AccountStatus, CreateAccount, UpdateAccount,
     UpdateAccountState,
 };
+use kedge_api::names::check_email;
 use kedge_client::Client;
 use serde::{Deserialize, Serialize};
 
@@ -55,6 +56,9 @@ impl Settings for Account {
     fn normalize(&mut self, key: &mut Key) -> Result<(), Mistake> {
         if self.disabled && key.name == ADMIN {
             return Err(mistake("spec.disabled", "the account admin cannot be disabled"));
+        }
+        if !self.email.is_empty() {
+            check_email(&self.email).map_err(|cause| mistake("spec.email", cause))?;
         }
         Ok(())
     }

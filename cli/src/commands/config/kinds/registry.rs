@@ -9,8 +9,10 @@ use kedge_api::anchore::registries::{
     ValidateQuery,
 };
 use kedge_api::anchore::users::Secret;
-use kedge_client::Client;
+use kedge_client::{Client, Error};
 use serde::{Deserialize, Serialize};
+
+const UNREACHABLE: [&str; 3] = ["registry_unreachable", "registry_timeout", "registry_unavailable"];
 
 const PASSWORD: &str = "password";
 
@@ -55,8 +57,6 @@ impl Settings for Registry {
     }
 
     async fn put(self, update: Update<'_, Self>) -> Result<(), Failure> {
-        let query = ValidateQuery { validate: None };
-
         // The password of a cloud identity is optional, and selects one of several identities.
         let keeps_password = update
             .current
@@ -77,13 +77,29 @@ impl Settings for Registry {
             registry_proxy: Some(self.proxy),
         };
 
-        if update.current.is_some() {
-            return Ok(update
-                .client
-                .send(UpdateRegistry { registry: update.name(), query, body })
-                .await?);
+        let send = async |validate: Option<bool>| {
+            let query = ValidateQuery { validate };
+            let body = body.clone();
+
+            if update.current.is_none() {
+                return update.client.send(CreateRegistry { query, body }).await;
+            }
+            update.client.send(UpdateRegistry { registry: update.name(), query, body }).await
+        };
+
+        // Wrong credentials fail, but a registry that is down does not hold up a rebuild.
+        match send(None).await {
+            Err(Error::Refused(refusal))
+                if refusal
+                    .kedge_code
+                    .as_deref()
+                    .is_some_and(|code| UNREACHABLE.contains(&code)) =>
+            {
+                update.ui.warn(&format!("{} is unreachable, so it was not validated", update.key));
+                Ok(send(Some(false)).await?)
+            }
+            result => Ok(result?),
         }
-        Ok(update.client.send(CreateRegistry { query, body }).await?)
     }
 
     async fn delete(update: Update<'_, Self>) -> Result<(), Failure> {

@@ -7,12 +7,12 @@ use crate::access::users::user_not_found;
 use crate::error::AppError;
 use crate::handler::{Handlers, time};
 use crate::identity::{Identity, Need};
-use crate::text::check_user_name;
 use kedge_api::kedge::roles::{
     AccessQuery, AccessReport, DeleteRole, ExplainAccess, GetOwnPermissions, GrantRequest,
     GrantRole, ListAccountsMembers, ListOwnAccounts, Member, MemberList, MembersQuery, Operations,
     OwnAccounts, OwnPermissions, PutRole, RoleReport, RoleRequest,
 };
+use kedge_api::names::check_user_name;
 use kedge_model::account::AccountState;
 use kedge_model::own_role::{self, AnyRole};
 use kedge_model::permission::Permission;
@@ -198,7 +198,7 @@ async fn put_role(
     PutRole { role_name: name, body }: PutRole,
 ) -> Result<RoleReport, AppError> {
     let RoleRequest { description, permissions } = body;
-    check_user_name(&name)?;
+    check_user_name(&name).map_err(AppError::invalid)?;
     let change = own_role::Change::Put { name, description, permissions };
     let own_role::Answer::Role(role) = cx.change(caller.caller(), change).await? else {
         return Err(AppError::unexpected("a role"));

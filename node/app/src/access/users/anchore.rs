@@ -7,13 +7,13 @@ use crate::error::AppError;
 use crate::handler::Handlers;
 use crate::identity::{Identity, Need};
 use crate::repeat;
-use crate::text::{check_external_user_name, check_user_name};
 use kedge_api::anchore::users::{
     AccessCredential, AddCredential, CreateUser, CreateUserCredential, CredentialKind,
     CredentialRequest, CredentialResponse, DeleteCredentialQuery, DeleteUser, DeleteUserCredential,
     GetAccountUser, GetCredentials, GetUser, ListAllSystemUsers, ListUserCredentials, ListUsers,
     ListUsersWithRoles, MASKED, Operations, User, UserCreationRequest, UserKind, Users,
 };
+use kedge_api::names::{check_external_user_name, check_user_name};
 use kedge_model::account::NO_PASSWORD;
 use kedge_model::command::Command;
 use kedge_model::permission::Permission;
@@ -162,8 +162,8 @@ async fn create_user(
     let account = AccountName(account);
     cx.authorize(caller, &Need::In(account.clone(), Permission::CreateUser))?;
     match provider {
-        Some(_) => check_external_user_name(&username)?,
-        None => check_user_name(&username)?,
+        Some(_) => check_external_user_name(&username).map_err(AppError::invalid)?,
+        None => check_user_name(&username).map_err(AppError::invalid)?,
     }
     if let Some(provider) = provider {
         return providers::invite(cx, caller, account, username, provider).await.map(to_api);

@@ -10,9 +10,9 @@ use crate::access::{audit, providers};
 use crate::error::AppError;
 use crate::handler::Handlers;
 use crate::identity::{Identity, Need};
-use crate::text::{check_external_user_name, check_user_name};
 use kedge_api::anchore::users::{Secret, User};
 use kedge_api::kedge::users::{CreateUserWithRole, NewUserRequest, Operations};
+use kedge_api::names::{check_external_user_name, check_user_name};
 use kedge_model::account::{NO_PASSWORD, Role};
 use kedge_model::command::Command;
 use kedge_model::limited_user;
@@ -44,8 +44,8 @@ async fn create_user_with_role(
     let account = AccountName(account);
     cx.authorize(caller, &Need::In(account.clone(), Permission::CreateUser))?;
     match idp_name {
-        Some(_) => check_external_user_name(&username)?,
-        None => check_user_name(&username)?,
+        Some(_) => check_external_user_name(&username).map_err(AppError::invalid)?,
+        None => check_user_name(&username).map_err(AppError::invalid)?,
     }
     if let Some(role) = &role {
         cx.authorize(caller, &Need::In(account.clone(), Permission::CreateRoleMember))?;
