@@ -12,7 +12,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
-from harness import CANARY, HERE, WORK, Node, Request, Response, files_of, serve, wait_until
+from harness import CANARY, HERE, PASSWORD, WORK, Node, Request, Response, files_of, serve, wait_until
 
 COUNT = int(sys.argv[1])
 SBOMS = [pathlib.Path(path).read_bytes() for path in sys.argv[2:] or [HERE / "syft.json"]]
@@ -87,7 +87,9 @@ def populate(node: Node) -> None:
     annotation = {"vulnerability_id": finding["vuln"], "status": "not_affected", "impact_statement": "unused"}
     node.post(f"/v2/images/{DIGESTS[1]}/vuln-annotations", {"annotation": annotation, "package_identifier": package})
 
+    node.run("user", "add", "ann", "-A", "shop", "--role", "read-only", env={"KEDGE_USER_PASSWORD": PASSWORD})
     for line in [
+        "role grant ann read-write --expires 1d",
         "correction add --type python --match package=a,version=1 --replace package=b",
         "archive rule add --transition archive --analysis-age-days 90 --tag-versions-newer 1",
         f"subscription activate {tag_of(2)} vuln_update",
@@ -116,11 +118,31 @@ def results(node: Node) -> dict[str, Any]:
     return images | {
         "moving tag": node.get("/v2/images", full_tag=MOVING_TAG)["items"][0]["image_digest"],
         "annotations": len(node.get(f"/v2/images/{DIGESTS[1]}/vuln-annotations")["items"]),
+        "roles": [(it["role"], it.get("kedge_expires_at")) for it in node.get("/v2/rbac-manager/users/ann/roles")],
         "corrections": [it["replace"] for it in node.get("/v2/corrections")],
         "archive rules": [it["analysis_age_days"] for it in node.get("/v2/archives/rules")],
         "subscriptions": sorted((it["subscription_key"], it["subscription_type"]) for it in subscriptions if it["active"]),
         "artifacts": node.run("-A", "shop", "application", "artifact", "list", "store@1", "-o", "name"),
     }
+
+
+def later_image_keeps_its_tag(source: Node, target: Node, migrate: list[object]) -> None:
+    def current() -> Any:
+        return target.get("/v2/images", full_tag=MOVING_TAG)["items"][0]["image_digest"]
+
+    # The API has these times in seconds.
+    started = int(time.time())
+    wait_until("the next second", lambda: int(time.time()) > started)
+
+    on_target = f"sha256:{'a' * 64}"
+    target.import_image(SBOMS[0], on_target, MOVING_TAG)
+    assert "kedge received this image after" in target.run(*migrate)
+    assert current() == on_target
+
+    on_source = f"sha256:{'b' * 64}"
+    source.import_image(SBOMS[0], on_source, MOVING_TAG)
+    target.run(*migrate)
+    assert current() == on_source
 
 
 def main() -> None:
@@ -140,7 +162,7 @@ def main() -> None:
     target.run("-A", "shop", "notification", "add", "webhook", "siem", *endpoint)
 
     started = time.monotonic()
-    migrate = ["migrate", proxy.url, DIRECTORY]
+    migrate: list[object] = ["migrate", proxy.url, DIRECTORY]
 
     proxy.mode = "stall"
     process = target.start(*migrate)
@@ -178,6 +200,8 @@ def main() -> None:
     target.import_image(SBOMS[0], f"sha256:{'f' * 64}", "registry.example.com/shop/new:1")
     wait_until("a message about a new image", lambda: any("shop/new" in it for it in messages))
     assert not [it for it in messages if "shop/app" in it], messages[:3]
+
+    later_image_keeps_its_tag(source, target, migrate)
 
     finding_count = sum(len(actual[digest][0]) for digest in DIGESTS)
     print(f"ok: {COUNT} images with {finding_count} findings are equal after four runs in {seconds:.0f} s")

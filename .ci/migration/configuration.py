@@ -103,6 +103,8 @@ def bad_input_changes_nothing(node: Node) -> None:
     for text, expected in [
         (user + "  role: []\n", r"bad\.yaml:5.*role"),
         (user + "  roles:\n  - {account: shop, role: writer}\n", r"bad\.yaml:\d.*writer"),
+        (user + "  roles:\n  - {team: '', role: read-write}\n", r"bad\.yaml:6.*team.*empty"),
+        (user + "name: again\n", r"bad\.yaml:5: duplicate(?!.*Options)"),
         (user + "  administrator: [\n", r"bad\.yaml:\d"),
         ("kind: Usr\nname: eve\n", r"bad\.yaml:1.*Usr"),
         ("kind: Account\nname: shop\n", r"bad\.yaml:2.*account\.yaml also has"),
@@ -154,6 +156,16 @@ def drift_is_reported_and_corrected(node: Node) -> None:
     print("ok: drift")
 
 
+def prune_keeps_what_the_files_use(node: Node) -> None:
+    for name in ("roles/releaser.yaml", "accounts/admin/teams/payments.yaml"):
+        assert "--prune would delete" in node.run("config", "apply", edited({name: None}), "--prune", status=1)
+
+    draft = edited({"draft.yaml": "kind: Account\nname: draft\n"}) / "draft.yaml"
+    assert "draft.yaml" in node.run("config", "export", draft.parent) and draft.exists()
+    assert "draft.yaml" in node.run("config", "export", draft.parent, "--prune") and not draft.exists()
+    print("ok: nothing that the files need is deleted")
+
+
 def only_prune_deletes(node: Node) -> None:
     node.import_image((HERE / "syft.json").read_bytes(), f"sha256:{1:064x}", "registry.example.com/shop/web:1")
     removed = ["accounts/admin/users/viewer.yaml", "accounts/admin/signers/release.yaml"]
@@ -182,6 +194,7 @@ def main() -> None:
     bad_input_changes_nothing(target)
     second_run_completes_the_first(target)
     drift_is_reported_and_corrected(target)
+    prune_keeps_what_the_files_use(target)
     only_prune_deletes(target)
 
 

@@ -9,7 +9,7 @@ import json
 import urllib.parse
 from typing import Any
 
-from harness import CANARY, HERE, WORK, Node, Request, Response, files_of, serve
+from harness import CANARY, HERE, PASSWORD, WORK, Node, Request, Response, files_of, serve
 
 TIME = "2026-05-11T18:04:17Z"
 DATES = {"created_at": TIME, "last_updated": TIME}
@@ -169,23 +169,39 @@ def image_responses() -> dict[str, Any]:
     }
 
 
-def start_anchore(webhook_url: str) -> str:
-    system = system_responses()
-    shop = system | configuration_responses(webhook_url) | image_responses()
+SYSTEM = system_responses()
+SHOP = SYSTEM | configuration_responses(f"{serve(lambda _: Response(200))}/{CANARY}") | image_responses()
 
-    def respond(request: Request) -> Response:
-        assert request.method == "GET", request
-        responses = shop if request.headers.get("x-anchore-account") == "shop" else system
 
-        document = responses.get(urllib.parse.unquote(request.path).removeprefix("/v2"))
-        if document is None:
-            return Response.error(404, "Not Found")
+def respond(request: Request) -> Response:
+    assert request.method == "GET", request
+    responses = SHOP if request.headers.get("x-anchore-account") == "shop" else SYSTEM
 
-        if kind := request.query.get("subscription_type"):
-            document = [it for it in document if it["subscription_type"] == kind]
-        return Response.of(document)
+    document = responses.get(urllib.parse.unquote(request.path).removeprefix("/v2"))
+    if document is None:
+        return Response.error(404, "Not Found")
 
-    return serve(respond)
+    if kind := request.query.get("subscription_type"):
+        document = [it for it in document if it["subscription_type"] == kind]
+    return Response.of(document)
+
+
+ANCHORE = serve(respond)
+
+
+def migrate(node: Node, env: dict[str, str] | None = None) -> Any:
+    """Runs the migration, and returns its report."""
+    output = node.run("migrate", ANCHORE, DIRECTORY, env=env)
+    assert CANARY not in output + "".join(files_of(DIRECTORY).values())
+    return json.loads((DIRECTORY / "report.json").read_text())
+
+
+def active_policy(node: Node) -> Any:
+    return next(it["policy_id"] for it in node.get("/v2/policies") if it["active"])
+
+
+def statuses(node: Node) -> list[str]:
+    return [it["annotation"]["status"] for it in node.get(f"/v2{IMAGE}/vuln-annotations")["items"]]
 
 
 def require_lines(report: dict[str, Any], section: str, expected: list[str]) -> None:
@@ -193,28 +209,21 @@ def require_lines(report: dict[str, Any], section: str, expected: list[str]) -> 
         assert any(text in line for line in report[section]), (text, section, report[section])
 
 
-def main() -> None:
-    receiver = serve(lambda _: Response(200))
-    migrate = ["migrate", start_anchore(f"{receiver}/{CANARY}"), DIRECTORY]
-    node = Node("target")
-
-    node.run(*migrate, "--write-only")
+def first_run(node: Node) -> None:
+    node.run("migrate", ANCHORE, DIRECTORY, "--write-only")
     assert "accounts/shop/policies/strict.yaml" in files_of(DIRECTORY)
     assert [it["name"] for it in node.get("/v2/accounts", "admin")] == ["admin"]
 
-    output = node.run(*migrate)
-    report = json.loads((DIRECTORY / "report.json").read_text())
-    assert CANARY not in output + "".join(files_of(DIRECTORY).values())
-
+    report = migrate(node)
     require_lines(report, "needs_secret", ["alice", f"registry '{REGISTRY}'", "waits for the registry"])
     require_lines(report, "not_copied", ["sam@", "jenkins", "no-such-role", "newer", "shop/broken", "1 archived image"])
 
     [verdict] = report["verdicts"]
-    assert verdict["tag"] == TAG and verdict["summary"] == "go in Anchore, stop in kedge", output
+    assert verdict["tag"] == TAG and verdict["summary"] == "go in Anchore, stop in kedge", verdict
     require_lines(verdict, "reasons", ["only kedge has stop from vulnerabilities/denylist", "CVE-2026-990001"])
 
     [findings] = report["findings"]
-    assert findings["summary"] == "1 only in Anchore, 1 only in kedge", output
+    assert findings["summary"] == "1 only in Anchore, 1 only in kedge", findings
     require_lines(findings, "reasons", ["only Anchore has CVE-2026-990004 in kedge-demo-data"])
 
     image = node.get(f"/v2{IMAGE}")
@@ -226,12 +235,64 @@ def main() -> None:
 
     # With the passwords, the next run creates the rest.
     names = [word for line in report["needs_secret"] for word in line.replace(";", " ").split() if "SECRET_" in word]
-    node.run(*migrate, env=dict.fromkeys(names, f"{CANARY}-secret-8731-xyz"))
-    assert json.loads((DIRECTORY / "report.json").read_text())["needs_secret"] == []
+    report = migrate(node, dict.fromkeys(names, f"{CANARY}-secret-8731-xyz"))
+    assert report["needs_secret"] == report["kept"] == [], report
     assert [it["registry_user"] for it in node.get("/v2/registries")] == ["bot"]
     assert len(node.get("/v2/subscriptions", subscription_type="repo_update")) == 1
     assert len(node.get("/v2/archives/rules")) == 1
     print("ok: responses in Anchore's shape")
+
+
+def later_runs_follow_anchore(node: Node) -> None:
+    SHOP["/policies"][0]["active"] = False
+    SHOP["/policies"].append(policy("second", "denylist") | {"active": True})
+    SHOP["/policies/second"] = policy("second", "denylist")
+
+    annotations = SHOP[f"{IMAGE}/vuln-annotations"]["items"]
+    annotations[0]["annotation"] |= {"status": "not_affected", "impact_statement": "unused"}
+    migrate(node)
+    assert active_policy(node) == "second" and statuses(node) == ["not_affected"]
+
+    withdrawn = annotations.pop()
+    migrate(node)
+    assert statuses(node) == []
+
+    annotations.append(withdrawn)
+    migrate(node)
+    assert statuses(node) == ["not_affected"]
+    print("ok: later runs follow Anchore")
+
+
+def later_runs_keep_changes_in_kedge(node: Node) -> None:
+    [annotation] = node.get(f"/v2{IMAGE}/vuln-annotations")["items"]
+    node.send("DELETE", f"/v2{IMAGE}/vuln-annotations/{annotation['annotation']['uuid']}", "shop", b"", "", {})
+    node.run("-y", "user", "delete", "alice", "--account", "shop")
+    node.run("-A", "shop", "policy", "activate", "strict")
+
+    require_lines(migrate(node), "kept", ["annotation CVE-2026-990003", "user 'alice'", "policy 'second'"])
+    assert statuses(node) == [] and active_policy(node) == "strict"
+    assert node.get("/v2/accounts/shop/users") == []
+    print("ok: later runs keep changes in kedge")
+
+
+def a_node_in_use_keeps_its_settings(node: Node) -> None:
+    (WORK / "ours.json").write_text(json.dumps(policy("ours", "denylist")["policy"]))
+    node.run("account", "add", "shop")
+    node.run("-A", "shop", "policy", "add", WORK / "ours.json", "--activate")
+    node.run("user", "add", "alice", "-A", "shop", "--role", "read-only", env={"KEDGE_USER_PASSWORD": PASSWORD})
+
+    require_lines(migrate(node), "kept", ["policy 'ours' in shop: it stays active", "user 'alice'"])
+    assert active_policy(node) == "ours" and len(node.get("/v2/images")["items"]) == 1
+    assert [it["role"] for it in node.get("/v2/rbac-manager/users/alice/roles")] == ["read-only"]
+    print("ok: a node in use keeps its settings")
+
+
+def main() -> None:
+    node = Node("target")
+    first_run(node)
+    later_runs_follow_anchore(node)
+    later_runs_keep_changes_in_kedge(node)
+    a_node_in_use_keeps_its_settings(Node("used"))
 
 
 main()

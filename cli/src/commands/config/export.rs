@@ -2,7 +2,6 @@
 
 use super::files::Document;
 use super::kinds::Kind;
-use super::node::State;
 use super::plan;
 use super::resource::{Key, Resource};
 use crate::exit::Failure;
@@ -17,27 +16,33 @@ const FILE_NAME_CHARS_MAX: usize = 100;
 
 const FILE_MODE: u32 = 0o644;
 
-/// Makes the directory match the node, and returns the number of files that changed. Objects stay
-/// in their files and keep their references to secrets.
-pub(super) fn write(root: &Path, existing: &[Resource], state: &State) -> Result<usize, Failure> {
+/// Writes the resources, and returns the files that changed. Objects stay in their files and keep
+/// their references to secrets. `prune` removes all other objects.
+pub(crate) fn write(
+    root: &Path,
+    existing: &[Resource],
+    resources: &BTreeMap<Key, Resource>,
+    prune: bool,
+) -> Result<BTreeSet<PathBuf>, Failure> {
     let mut files: BTreeMap<PathBuf, Vec<Resource>> = BTreeMap::new();
     let mut changed = BTreeSet::new();
 
     for old in existing {
         let file = files.entry(old.origin.path.clone()).or_default();
-        match state.resources.get(&old.key) {
+        match resources.get(&old.key) {
             Some(new) if plan::differences(old, new).is_empty() => file.push(old.clone()),
             Some(new) => {
                 let secrets = new.secrets.clone().into_iter().chain(old.secrets.clone()).collect();
                 file.push(Resource { secrets, ..new.clone() });
                 changed.insert(old.origin.path.clone());
             }
-            None => drop(changed.insert(old.origin.path.clone())),
+            None if prune => drop(changed.insert(old.origin.path.clone())),
+            None => file.push(old.clone()),
         }
     }
 
     let known: BTreeSet<&Key> = existing.iter().map(|it| &it.key).collect();
-    for new in state.resources.values().filter(|it| !known.contains(&it.key)) {
+    for new in resources.values().filter(|it| !known.contains(&it.key)) {
         let path = root.join(path_of(&new.key));
         files.entry(path.clone()).or_default().push(new.clone());
         changed.insert(path);
@@ -46,19 +51,7 @@ pub(super) fn write(root: &Path, existing: &[Resource], state: &State) -> Result
     for path in &changed {
         write_file(path, &files[path])?;
     }
-    Ok(changed.len())
-}
-
-/// Writes the resources that the directory does not have yet.
-pub(crate) fn add(
-    root: &Path,
-    existing: &[Resource],
-    resources: Vec<Resource>,
-) -> Result<(), Failure> {
-    let all = resources.into_iter().chain(existing.iter().cloned());
-    let resources = all.map(|it| (it.key.clone(), it)).collect();
-
-    write(root, existing, &State { resources, ..State::default() }).map(drop)
+    Ok(changed)
 }
 
 fn path_of(key: &Key) -> PathBuf {
@@ -120,7 +113,7 @@ mod tests {
         ) {
             let directory = tempfile::tempdir().unwrap();
             let role = Resource::new("", &name, &Role { description, permissions: ["a".into()].into() });
-            add(directory.path(), &[], vec![role.clone()]).unwrap();
+            write(directory.path(), &[], &[(role.key.clone(), role.clone())].into(), false).unwrap();
 
             let read = files::read(directory.path()).unwrap();
             proptest::prop_assert_eq!((&read[0].key, &read[0].spec), (&role.key, &role.spec));

@@ -25,6 +25,7 @@ use crate::output::list::{Column, ListOutput, column};
 use crate::output::table::plain;
 use crate::{Session, text};
 use clap::{Args, Subcommand};
+use std::collections::BTreeSet;
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
 
@@ -37,10 +38,13 @@ pub(crate) enum ConfigCommand {
     /// Write the configuration of all accounts to a directory
     ///
     /// Secrets are written as references to environment variables. In a directory that already has
-    /// files, only those of changed or deleted objects are rewritten.
+    /// files, only those of changed objects are rewritten.
     Export {
         /// Directory to write to; it is created if needed
         directory: PathBuf,
+        /// Remove the objects that the node lacks from the files
+        #[arg(long)]
+        prune: bool,
     },
     /// Change the node to match the files in a directory
     ///
@@ -76,20 +80,31 @@ const COLUMNS: [Column<Change>; 5] = [
 
 pub(crate) async fn run(session: &Session, command: ConfigCommand) -> Result<Exit, Failure> {
     match command {
-        ConfigCommand::Export { directory } => export(session, &directory).await,
+        ConfigCommand::Export { directory, prune } => export(session, &directory, prune).await,
         ConfigCommand::Apply(args) => apply(session, &args).await,
     }
 }
 
-async fn export(session: &Session, directory: &Path) -> Result<Exit, Failure> {
+async fn export(session: &Session, directory: &Path, prune: bool) -> Result<Exit, Failure> {
     let existing = if directory.exists() { files::read(directory)? } else { Vec::new() };
 
     let node = Node::connect(session).await?;
     let state = node.read(|_| true).await?;
 
-    let changed_count = export::write(directory, &existing, &state)?;
+    let changed = export::write(directory, &existing, &state.resources, prune)?;
+
+    let known: BTreeSet<&PathBuf> = existing.iter().map(|it| &it.origin.path).collect();
+    for path in changed.iter().filter(|path| known.contains(path)) {
+        let action = if path.exists() { "rewrote" } else { "deleted" };
+        session.ui.note(&format!("{action} {}", path.display()));
+    }
+    for old in existing.iter().filter(|it| !prune && !state.resources.contains_key(&it.key)) {
+        let path = old.origin.path.display();
+        session.ui.warn(&format!("the node lacks the {} of {path}; --prune removes it", old.key));
+    }
+
     let objects = text::count(state.resources.len(), "object");
-    let files = text::count(changed_count, "file");
+    let files = text::count(changed.len(), "file");
     session.ui.note(&format!("exported {objects} to {}; {files} changed", directory.display()));
     Ok(Exit::Ok)
 }
@@ -103,10 +118,13 @@ async fn apply(session: &Session, args: &ApplyArgs) -> Result<Exit, Failure> {
 
     let node = Node::connect(session).await?;
     let state = node.read_for(&desired).await?;
-    validate::require_valid(validate::problems(&node, &desired, &state).await?)?;
-
     let options = Options { prune: args.prune, update_secrets: args.update_secrets };
     let mut plan = plan::plan(&desired, &state, options);
+
+    let mut problems = validate::problems(&node, &desired, &state).await?;
+    problems.extend(validate::deletions(&desired, &plan.changes)?);
+    validate::require_valid(problems)?;
+
     if plan.undeclared_count > 0 {
         let objects = text::count(plan.undeclared_count, "object");
         session.ui.note(&format!("the files lack {objects} of the node; --prune deletes them"));

@@ -117,7 +117,7 @@ fn change(desired: &Resource, state: &State, options: Options) -> Option<Change>
     Some(Change { differences, desired: Some(desired.clone()), needs_secrets, ..change })
 }
 
-pub(super) fn differences(desired: &Resource, current: &Resource) -> Vec<String> {
+pub(crate) fn differences(desired: &Resource, current: &Resource) -> Vec<String> {
     let mut spec = desired.spec.clone();
     for field in with_settings!(desired.key.kind, S => S::KEPT_IF_OMITTED) {
         if spec[field].is_null() && !current.spec[field].is_null() {

@@ -3,7 +3,7 @@
 
 use super::kinds::{Kind, Reference, Settings, with_settings};
 use super::node::{Node, State};
-use super::plan;
+use super::plan::{self, Action, Change};
 use super::resource::{Key, Problem, Resource};
 use crate::exit::Failure;
 use crate::limits::PROBLEMS_SHOWN;
@@ -52,8 +52,9 @@ pub(crate) async fn problems(
             problems.extend(check_name(resource).err().map(|it| resource.problem("name", it)));
         }
 
-        let mut references =
-            with_settings!(kind, S => resource.settings::<S>()?.references(&resource.key));
+        // A grant creates its team.
+        let mut references = references(resource)?;
+        references.retain(|it| it.key.kind != Kind::Team);
         if kind.is_in_account() {
             let key = Key::new(Kind::Account, "", &resource.key.account);
             references.push(Reference { field: "account".to_owned(), key });
@@ -76,6 +77,26 @@ pub(crate) async fn problems(
         }
     }
     Ok(problems)
+}
+
+/// Returns the references to objects that the changes delete.
+pub(super) fn deletions(desired: &[Resource], changes: &[Change]) -> Result<Vec<Problem>, Failure> {
+    let deletions = changes.iter().filter(|change| change.action == Action::Delete);
+    let deleted: BTreeSet<&Key> = deletions.map(|change| &change.key).collect();
+
+    let mut problems = Vec::new();
+    for resource in desired {
+        for Reference { field, key } in references(resource)? {
+            if deleted.contains(&key) {
+                problems.push(resource.problem(&field, format!("--prune would delete the {key}")));
+            }
+        }
+    }
+    Ok(problems)
+}
+
+fn references(resource: &Resource) -> Result<Vec<Reference>, Failure> {
+    Ok(with_settings!(resource.key.kind, S => resource.settings::<S>()?.references(&resource.key)))
 }
 
 /// The other kinds check their names with their settings.

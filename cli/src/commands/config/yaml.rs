@@ -18,7 +18,7 @@ pub(super) fn documents(text: &str) -> Result<Vec<Document>, (u64, String)> {
     let options = serde_saphyr::options! { strict_booleans: true, with_snippet: false };
 
     let nodes: Vec<Spanned<Node>> = serde_saphyr::from_multiple_with_options(text, options)
-        .map_err(|error| (error.location().map_or(1, |it| it.line()), error.to_string()))?;
+        .map_err(|error| (error.location().map_or(1, |it| it.line()), describe(&error)))?;
 
     let documents = nodes.into_iter().map(|node| {
         let mut lines = BTreeMap::from([(String::new(), node.referenced.line())]);
@@ -26,6 +26,11 @@ pub(super) fn documents(text: &str) -> Result<Vec<Document>, (u64, String)> {
         Document { value, lines }
     });
     Ok(documents.filter(|document| !document.value.is_null()).collect())
+}
+
+/// Omits the library's advice about its own options.
+fn describe(error: &serde_saphyr::Error) -> String {
+    error.render_with_formatter(&serde_saphyr::UserMessageFormatter)
 }
 
 enum Node {

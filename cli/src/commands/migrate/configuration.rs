@@ -176,6 +176,7 @@ impl Reader<'_> {
         is_copied.then(|| Grant {
             account: account.to_owned(),
             role: role.to_owned(),
+            expires_at: membership["kedge_expires_at"].as_str().and_then(|it| it.parse().ok()),
             ..Grant::default()
         })
     }

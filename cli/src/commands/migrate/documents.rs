@@ -11,8 +11,9 @@ use kedge_api::anchore::content::{GetImageMetadataByType, GetImageSbomNativeJson
 use kedge_api::anchore::images::{AnchoreImage, GetImage};
 use kedge_api::kedge::imports::{ImageImportRequest, ImportImage};
 use kedge_client::Request;
+use kedge_layers::dockerfile;
 use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
 #[derive(Default)]
 pub(super) struct Documents {
@@ -136,14 +137,28 @@ async fn metadata(anchore: &Anchore, digest: &str, kind: &str) -> Result<Option<
 }
 
 /// Builds a configuration from the image's history, which the Dockerfile rules of a policy need.
-/// `embedded` is the SBOM's description of the image.
+/// `embedded` is the SBOM's description of the image. Returns `None` unless a Dockerfile made every
+/// step, because other builders set the user and the ports without recording them.
 fn config_of(history: &[u8], embedded: &Value) -> Option<Vec<u8>> {
     let history: Vec<Value> = serde_json::from_slice(history).ok()?;
-    let steps = history.iter().map(|step| {
-        let command = step["created_by"].as_str().or(step["CreatedBy"].as_str());
+
+    let mut steps = Vec::new();
+    let mut user = String::new();
+    let mut ports = Map::new();
+    for step in &history {
+        let command = step["created_by"].as_str().or(step["CreatedBy"].as_str())?;
         let is_empty = step["empty_layer"] == true || step["Id"] == "<missing>";
-        json!({"created_by": command, "empty_layer": is_empty})
-    });
+        steps.push(json!({"created_by": command, "empty_layer": is_empty}));
+
+        // The first step of Debian's images is a comment.
+        match dockerfile::instruction(command)?.split_once(' ')? {
+            ("#", _) if !command.starts_with('#') => return None,
+            ("USER", name) => name.trim_matches(['[', ']', ' ']).clone_into(&mut user),
+            ("EXPOSE", list) => ports.extend(ports_of(list).map(|port| (port, json!({})))),
+            _ => {}
+        }
+    }
+
     let layers = items(&embedded["layers"]).iter();
     let diff_ids: Vec<_> = layers.map(|it| it.get("diff_id").unwrap_or(&it["digest"])).collect();
     let platform = embedded.get("platform").unwrap_or(embedded);
@@ -151,9 +166,51 @@ fn config_of(history: &[u8], embedded: &Value) -> Option<Vec<u8>> {
     let config = json!({
         "architecture": platform["architecture"].as_str()?,
         "os": platform["os"].as_str()?,
-        "config": {"Labels": embedded["labels"]},
+        "config": {"Labels": embedded["labels"], "User": user, "ExposedPorts": ports},
         "rootfs": {"type": "layers", "diff_ids": diff_ids},
-        "history": steps.collect::<Vec<_>>(),
+        "history": steps,
     });
     (!history.is_empty()).then(|| config.to_string().into_bytes())
+}
+
+/// Parses `80 53/udp`, and BuildKit's `map[80/tcp:{}]` and `[80/tcp]`.
+fn ports_of(list: &str) -> impl Iterator<Item = String> {
+    let words = list.split([' ', '[', ']', ':']);
+    let ports = words.filter(|word| word.starts_with(|c: char| c.is_ascii_digit()));
+
+    ports.map(|port| if port.contains('/') { port.to_owned() } else { format!("{port}/tcp") })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn config(commands: &[&str]) -> Option<Value> {
+        let history: Value = commands.iter().map(|it| json!({"created_by": it})).collect();
+        let embedded = json!({"architecture": "amd64", "os": "linux"});
+
+        let bytes = config_of(history.to_string().as_bytes(), &embedded)?;
+        Some(serde_json::from_slice::<Value>(&bytes).unwrap()["config"].take())
+    }
+
+    #[test]
+    fn the_history_gives_the_user_and_the_ports() {
+        let commands = [
+            "# debian.sh --arch 'amd64'",
+            "USER root",
+            "/bin/sh -c #(nop)  EXPOSE 22",
+            "EXPOSE map[53/udp:{} 80/tcp:{}]",
+            "USER app",
+        ];
+
+        let config = config(&commands).unwrap();
+        assert_eq!(config["User"], "app");
+        assert_eq!(config["ExposedPorts"], json!({"22/tcp": {}, "53/udp": {}, "80/tcp": {}}));
+    }
+
+    #[test]
+    fn the_history_of_another_builder_gives_no_configuration() {
+        assert_eq!(config(&["USER app", "jib-maven-plugin:3.4.0"]), None);
+        assert_eq!(config(&["USER app", ""]), None);
+    }
 }

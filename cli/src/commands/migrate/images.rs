@@ -42,16 +42,25 @@ impl Tagged {
     }
 }
 
+/// One row of the list of tags.
+struct Row {
+    tagged: Tagged,
+    /// Seconds since 1970.
+    detected_at: i64,
+    is_analyzed: bool,
+}
+
+fn analyzed(rows: &[Row]) -> impl Iterator<Item = &Tagged> {
+    rows.iter().filter(|row| row.is_analyzed).map(|row| &row.tagged)
+}
+
 /// Copies the images, and returns those that the node now has.
 pub(super) async fn copy(migration: &Migration<'_>) -> Result<Vec<Tagged>, Failure> {
     let Migration { anchore, node, .. } = migration;
 
     let rows = list(async |query| anchore.list(SummaryImageTags { query }).await).await?;
-    let (analyzed, others): (Vec<_>, Vec<_>) =
-        rows.into_iter().partition(|(_, is_analyzed)| *is_analyzed);
-    let wanted: Vec<Tagged> = analyzed.into_iter().map(|(tagged, _)| tagged).collect();
 
-    for (tagged, _) in others {
+    for Row { tagged, .. } in rows.iter().filter(|row| !row.is_analyzed) {
         migration.note_not_copied(
             &tagged.label(),
             "Anchore has no SBOM; add it with 'kedgectl image add'",
@@ -65,13 +74,13 @@ pub(super) async fn copy(migration: &Migration<'_>) -> Result<Vec<Tagged>, Failu
     }
 
     let before = list_of_node(migration).await?;
-    let present: BTreeSet<&Tagged> = before.iter().filter(|it| it.1).map(|it| &it.0).collect();
+    let present: BTreeSet<&Tagged> = analyzed(&before).collect();
     let archived = node.call(ListAnalysisArchive {}).await?;
     let archived: BTreeSet<String> =
         archived.iter().map(|it| it.image_digest.to_string()).collect();
 
     let mut by_repository: BTreeMap<&str, Vec<&Tagged>> = BTreeMap::new();
-    for tagged in &wanted {
+    for tagged in analyzed(&rows) {
         if present.contains(tagged) || archived.contains(&tagged.digest) {
             migration.count("image tag", false);
         } else {
@@ -81,17 +90,17 @@ pub(super) async fn copy(migration: &Migration<'_>) -> Result<Vec<Tagged>, Failu
     copy_repositories(migration, by_repository.into_values().collect()).await?;
 
     let after = list_of_node(migration).await?;
-    correct_tags(migration, &wanted, &after).await?;
+    correct_tags(migration, &rows, &after).await?;
 
-    let copied: BTreeSet<&Tagged> = after.iter().filter(|it| it.1).map(|it| &it.0).collect();
-    Ok(wanted.into_iter().filter(|it| copied.contains(it)).collect())
+    let copied: BTreeSet<&Tagged> = analyzed(&after).collect();
+    Ok(analyzed(&rows).filter(|it| copied.contains(it)).cloned().collect())
 }
 
-/// Returns all tags with whether their image is analyzed, oldest first.
+/// Returns all tags, oldest first.
 async fn list(
     page: impl AsyncFn(ImageTagsQuery) -> Result<Vec<Value>, Failure>,
-) -> Result<Vec<(Tagged, bool)>, Failure> {
-    let mut rows: BTreeMap<Tagged, (i64, bool)> = BTreeMap::new();
+) -> Result<Vec<Row>, Failure> {
+    let mut rows: BTreeMap<Tagged, Row> = BTreeMap::new();
 
     // A server may return fewer rows than requested, or ignore the page. New rows sort last.
     for number in 1..=PAGES_MAX {
@@ -107,22 +116,20 @@ async fn list(
         for row in page(query).await? {
             let tagged = Tagged { tag: text(&row, "full_tag"), digest: text(&row, "image_digest") };
             let detected_at = row["tag_detected_at"].as_i64().unwrap_or_default();
-            rows.insert(tagged, (detected_at, row["analysis_status"] == "analyzed"));
+            let is_analyzed = row["analysis_status"] == "analyzed";
+            rows.insert(tagged.clone(), Row { tagged, detected_at, is_analyzed });
         }
 
         if rows.len() == count_before {
-            let mut rows: Vec<_> = rows.into_iter().collect();
-            rows.sort_by_key(|(tagged, (detected_at, _))| (*detected_at, tagged.digest.clone()));
-            return Ok(rows
-                .into_iter()
-                .map(|(tagged, (_, is_analyzed))| (tagged, is_analyzed))
-                .collect());
+            let mut rows: Vec<Row> = rows.into_values().collect();
+            rows.sort_by_key(|row| (row.detected_at, row.tagged.digest.clone()));
+            return Ok(rows);
         }
     }
     Err(Failure::error(format!("the list has more than {PAGES_MAX} pages")))
 }
 
-async fn list_of_node(migration: &Migration<'_>) -> Result<Vec<(Tagged, bool)>, Failure> {
+async fn list_of_node(migration: &Migration<'_>) -> Result<Vec<Row>, Failure> {
     list(async |query| {
         let response = migration.node.call(SummaryImageTags { query }).await?;
         Ok(response.items.iter().map(|row| serde_json::json!(row)).collect())
@@ -169,43 +176,63 @@ async fn copy_repositories(
     Ok(())
 }
 
-/// Points each tag that has had several images to Anchore's current one. If a pipeline has already
-/// sent the node an image that Anchore lacks, the tag points to that image.
+/// Points each tag that has had several images to Anchore's current one, unless a pipeline has sent
+/// the node a later image.
 async fn correct_tags(
     migration: &Migration<'_>,
-    wanted: &[Tagged],
-    on_node: &[(Tagged, bool)],
+    in_anchore: &[Row],
+    on_node: &[Row],
 ) -> Result<(), Failure> {
-    let in_anchore: BTreeSet<&Tagged> = wanted.iter().collect();
-    let mut histories: BTreeMap<&str, Vec<&Tagged>> = BTreeMap::new();
-    for (tagged, _) in on_node {
-        histories.entry(&tagged.tag).or_default().push(tagged);
+    let times: BTreeMap<&Tagged, i64> =
+        in_anchore.iter().map(|row| (&row.tagged, row.detected_at)).collect();
+
+    let mut histories: BTreeMap<&str, Vec<&Row>> = BTreeMap::new();
+    for row in on_node {
+        histories.entry(&row.tagged.tag).or_default().push(row);
     }
-    histories
-        .retain(|_, history| history.len() > 1 && history.iter().any(|it| in_anchore.contains(it)));
-
-    let correct = async |tag: &str, history: Vec<&Tagged>| {
-        let query =
-            || ListImagesQuery { full_tag: Some(tag.to_owned()), ..ListImagesQuery::default() };
-        let current = migration.node.call(ListImages { query: query() }).await?.items;
-        let current =
-            current.first().map(|image| image.image_digest.to_string()).unwrap_or_default();
-
-        let own = history.iter().rev().filter(|it| !in_anchore.contains(**it));
-        if let Some(own) = own.max_by_key(|it| it.digest == current) {
-            return if own.digest == current { Ok(()) } else { point_back(migration, own).await };
-        }
-
-        let newest = migration.anchore.list(ListImages { query: query() }).await?;
-        let newest = newest.first().map(|image| text(image, "image_digest")).unwrap_or_default();
-        match history.iter().find(|it| it.digest == newest && newest != current) {
-            Some(tagged) => import(migration, tagged, &mut None).await,
-            None => Ok(()),
-        }
-    };
+    histories.retain(|_, history| {
+        history.len() > 1 && history.iter().any(|row| times.contains_key(&row.tagged))
+    });
 
     for (tag, history) in histories {
-        migration.attempt(&format!("the tag {tag}"), correct(tag, history).await)?;
+        let result = correct_tag(migration, tag, &history, &times).await;
+        migration.attempt(&format!("the tag {tag}"), result)?;
+    }
+    Ok(())
+}
+
+/// `times` has the time at which Anchore detected each image under its tag.
+async fn correct_tag(
+    migration: &Migration<'_>,
+    tag: &str,
+    history: &[&Row],
+    times: &BTreeMap<&Tagged, i64>,
+) -> Result<(), Failure> {
+    let operation = || ListImages {
+        query: ListImagesQuery { full_tag: Some(tag.to_owned()), ..ListImagesQuery::default() },
+    };
+
+    let current = migration.node.call(operation()).await?.items;
+    let current = current.first().map(|image| image.image_digest.to_string()).unwrap_or_default();
+
+    let newest = migration.anchore.list(operation()).await?;
+    let digest = newest.first().map(|image| text(image, "image_digest")).unwrap_or_default();
+    let newest = Tagged { tag: tag.to_owned(), digest };
+
+    let newest_time = times.get(&newest).copied().unwrap_or_default();
+    let later = history
+        .iter()
+        .filter(|row| !times.contains_key(&row.tagged) && row.detected_at > newest_time);
+
+    if let Some(Row { tagged, .. }) = later.max_by_key(|row| row.tagged.digest == current) {
+        let reason =
+            format!("kedge received this image after Anchore's {}", short_digest(&newest.digest));
+        migration.note_kept(&tagged.label(), &reason);
+        return if tagged.digest == current { Ok(()) } else { point_back(migration, tagged).await };
+    }
+
+    if newest.digest != current && history.iter().any(|row| row.tagged == newest) {
+        import(migration, &newest, &mut None).await?;
     }
     Ok(())
 }

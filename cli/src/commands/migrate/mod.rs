@@ -1,25 +1,29 @@
 //! `kedgectl migrate`: copies a deployment of Anchore Enterprise (`docs/reference/migration.md`).
 //!
-//! `anchore` reads from its API. `configuration` converts its settings to the files of
-//! `kedgectl config`, and `setup` applies them. `images`, `documents` and `records` copy the data of
-//! one account, and `compare` evaluates each image on both sides. Every step skips what the node already has,
-//! so a second run resumes the first.
+//! `anchore` reads from its API. `configuration` converts its settings to resources of
+//! `kedgectl config`, `directory` writes them, and `setup` applies them. `images`, `documents`,
+//! `annotations` and `records` copy the data of one account, and `compare` evaluates each image on
+//! both sides. Every step skips what the node or the `journal` has, so a second run resumes the first.
 
 mod anchore;
+mod annotations;
 mod compare;
 mod configuration;
+mod directory;
 mod documents;
 mod images;
+mod journal;
 mod pause;
 mod records;
 mod report;
 mod setup;
 
 use self::anchore::Anchore;
+use self::journal::Journal;
 use self::report::Report;
 use crate::commands::config::apply::is_fatal;
 use crate::commands::config::node::Node;
-use crate::commands::config::{export, files};
+use crate::commands::config::resource::Key;
 use crate::commands::system;
 use crate::context::{Connection, parse_url};
 use crate::exit::{Exit, Failure};
@@ -27,6 +31,7 @@ use crate::node::Reliability;
 use crate::ui::Ui;
 use crate::{Session, input};
 use clap::Args;
+use kedge_api::kedge::cluster::GetClusterStatus;
 use kedge_client::Client;
 use std::cell::RefCell;
 use std::path::PathBuf;
@@ -44,7 +49,7 @@ pub(crate) struct MigrateArgs {
     /// URL of Anchore's API
     #[arg(value_name = "ANCHORE_URL")]
     source: String,
-    /// Directory for the configuration files and report.json. Existing files are kept and applied
+    /// Directory for the configuration files and report.json. Files that you edit are kept
     directory: PathBuf,
     /// An administrator of Anchore, or _api_key; the password is read from ANCHORE_PASSWORD
     #[arg(long, value_name = "NAME", default_value = "admin")]
@@ -76,6 +81,7 @@ struct Migration<'a> {
     anchore: Anchore,
     node: Client,
     jobs: usize,
+    journal: &'a Journal,
     report: &'a RefCell<Report>,
 }
 
@@ -97,6 +103,23 @@ impl Migration<'_> {
         self.report.borrow_mut().count(noun, is_new);
     }
 
+    /// Runs `create`, which returns false if the node already has the object, and counts the outcome.
+    async fn create(
+        &self,
+        noun: &'static str,
+        name: &str,
+        create: impl AsyncFnOnce() -> Result<bool, Failure>,
+    ) -> Result<(), Failure> {
+        if let Some(is_new) = self.attempt(&format!("{noun} {name}"), create().await)? {
+            self.count(noun, is_new);
+        }
+        Ok(())
+    }
+
+    fn note_kept(&self, object: &str, reason: &str) {
+        self.report.borrow_mut().kept.push(format!("{object} in {}: {reason}", self.account));
+    }
+
     fn note_not_copied(&self, object: &str, reason: &str) {
         self.report.borrow_mut().not_copied.push(format!("{object} in {}: {reason}", self.account));
     }
@@ -106,7 +129,7 @@ impl Migration<'_> {
 
         let tags =
             self.attempt("the list of images", images::copy(self).await)?.unwrap_or_default();
-        self.attempt("the annotations", records::annotations(self, &tags).await)?;
+        self.attempt("the annotations", annotations::copy(self, &tags).await)?;
         self.attempt("the applications", records::applications(self).await)?;
         self.attempt("the subscriptions", records::subscriptions(self).await)?;
 
@@ -169,16 +192,26 @@ async fn migrate(
     report: &RefCell<Report>,
 ) -> Result<(), Failure> {
     let directory = &args.directory;
-    let existing = if directory.exists() { files::read(directory)? } else { Vec::new() };
     let node = if args.write_only { None } else { Some(connect_to_node(session, anchore).await?) };
 
     let stage = session.ui.stage("Reading the configuration");
     let converted = configuration::read(anchore, &args.only, directory, report).await?;
-    export::add(directory, &existing, converted.resources)?;
+    let is_complete = report.borrow().failed.is_empty();
+    let was_read = |key: &Key| is_complete && setup::is_selected(key, &args.only);
+    directory::write(directory, converted.resources, was_read, &mut report.borrow_mut())?;
     stage.done("Wrote the configuration", &directory.display().to_string());
 
     let Some(node) = node else { return Ok(()) };
-    let mut changes = setup::plan(&node, directory, &args.only, &converted.secrets, report).await?;
+
+    // After a kill, the report of an earlier run must not remain.
+    report.borrow_mut().save(directory)?;
+
+    // A trial and the real migration can share a directory.
+    let cluster_id = node.client.call(GetClusterStatus {}).await?.cluster_id;
+    let journal =
+        &Journal::open(directory, &cluster_id.replace(|c: char| !c.is_ascii_hexdigit(), ""))?;
+    let mut changes =
+        setup::plan(&node, directory, &args.only, &converted.secrets, journal, report).await?;
 
     pause::pause(session.ui, &node, &converted.accounts, directory).await?;
     let late = changes
@@ -186,7 +219,7 @@ async fn migrate(
             setup::is_late(change) && converted.accounts.contains(&change.key.account)
         })
         .collect();
-    setup::apply(session.ui, &node, changes, report).await?;
+    setup::apply(session.ui, &node, changes, journal, report).await?;
 
     let migrations = converted.accounts.iter().map(|account| Migration {
         ui: session.ui,
@@ -194,6 +227,7 @@ async fn migrate(
         anchore: anchore.in_account(account),
         node: node.client.in_account(account).with_retries(RETRIES),
         jobs: args.jobs.into(),
+        journal,
         report,
     });
     let migrations: Vec<Migration<'_>> = migrations.collect();
@@ -211,7 +245,7 @@ async fn migrate(
     }
 
     pause::resume(session.ui, &node, directory).await?;
-    setup::apply(session.ui, &node, late, report).await
+    setup::apply(session.ui, &node, late, journal, report).await
 }
 
 async fn connect_to_node(session: &Session, anchore: &Anchore) -> Result<Node, Failure> {

@@ -3,8 +3,9 @@
 //! A file lists them before they are disabled, so that the run after an interruption enables them.
 
 use super::Migration;
-use crate::commands::config::kinds::endpoint;
-use crate::commands::config::node::{ADMIN, Node};
+use crate::commands::config::kinds::{Kind, endpoint};
+use crate::commands::config::node::{ADMIN, Node, State};
+use crate::commands::config::resource::Key;
 use crate::exit::{Exit, Failure};
 use crate::input;
 use crate::ui::Ui;
@@ -38,6 +39,18 @@ struct Paused {
 
 fn read(path: &Path) -> Result<Vec<Paused>, Failure> {
     Ok(input::optional_json(path.exists().then_some(path))?.unwrap_or_default())
+}
+
+/// Shows the endpoints that an interrupted run has disabled as enabled.
+pub(super) fn disregard(state: &mut State, directory: &Path) -> Result<(), Failure> {
+    for Paused { account, name, .. } in read(&directory.join(FILE_NAME))? {
+        let endpoint =
+            state.resources.get_mut(&Key::new(Kind::NotificationEndpoint, &account, &name));
+        if let Some(fields) = endpoint.and_then(|it| it.spec.as_object_mut()) {
+            fields.remove("disabled");
+        }
+    }
+    Ok(())
 }
 
 /// Disables the endpoints that receive the events of the accounts.

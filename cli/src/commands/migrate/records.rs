@@ -2,14 +2,8 @@
 
 use super::Migration;
 use super::anchore::{convert, items, text};
-use super::images::Tagged;
 use crate::exit::Failure;
 use crate::parts::Parts;
-use futures::{StreamExt, TryStreamExt, stream};
-use kedge_api::anchore::annotations::{
-    AnnotationsQuery, CreateImageVulnAnnotation, ListImageVulnAnnotations,
-    PackageVulnerabilityAnnotation,
-};
 use kedge_api::anchore::applications::{
     AddApplication, AddApplicationVersion, AddArtifactToApplicationVersion, ApplicationRequest,
     ApplicationVersionRequest, ApplicationsQuery, ArtifactAssociationRequest, ArtifactType,
@@ -31,32 +25,45 @@ use kedge_api::anchore::subscriptions::{
 use kedge_api::kedge::imports::ImportSource;
 use kedge_client::Request;
 use serde_json::{Value, json};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 /// The subscriptions of a tag. Those of a repository are watches, and alerts are always on.
 const TAG_SUBSCRIPTIONS: [&str; 4] =
     ["tag_update", "vuln_update", "policy_eval", "analysis_update"];
 
-impl Migration<'_> {
-    /// Creates one object unless the node has it, and counts the outcome.
-    async fn create(
-        &self,
-        noun: &'static str,
-        name: &str,
-        create: impl AsyncFnOnce() -> Result<bool, Failure>,
-    ) -> Result<(), Failure> {
-        if let Some(is_new) = self.attempt(&format!("{noun} {name}"), create().await)? {
-            self.count(noun, is_new);
-        }
-        Ok(())
-    }
+/// Creates an object unless an earlier run did, so that a user's deletion lasts.
+async fn create_once(
+    migration: &Migration<'_>,
+    noun: &'static str,
+    name: &str,
+    create: impl AsyncFnOnce() -> Result<bool, Failure>,
+) -> Result<(), Failure> {
+    let key = format!("{noun} {} {name}", migration.account);
+
+    let create = async || {
+        let is_new = migration.journal.version(&key).is_none() && create().await?;
+        migration.journal.record(&key, "copied")?;
+        Ok(is_new)
+    };
+    migration.create(noun, name, create).await
 }
 
 pub(super) async fn corrections(migration: &Migration<'_>) -> Result<(), Failure> {
     let operation = || GetCorrections { query: CorrectionsQuery::default() };
     let present = migration.node.call(operation()).await?;
 
-    for stored in migration.anchore.optional_list(operation()).await? {
+    let wanted = migration.anchore.optional_list(operation()).await?;
+
+    let prefix = format!("correction {} ", migration.account);
+    for key in migration.journal.keys_after(&prefix) {
+        let uuid = &key[prefix.len()..];
+        if wanted.iter().all(|it| it["uuid"] != uuid) {
+            let reason = "Anchore no longer has it; see 'kedgectl correction list'";
+            migration.note_kept(&format!("the copy of correction {uuid}"), reason);
+        }
+    }
+
+    for stored in wanted {
         let create = async || {
             let body: Correction = convert(&stored)?;
             if present.iter().any(|it| it.matches == body.matches && it.replace == body.replace) {
@@ -68,55 +75,7 @@ pub(super) async fn corrections(migration: &Migration<'_>) -> Result<(), Failure
                 None => Ok(true),
             }
         };
-        migration.create("correction", &text(&stored, "uuid"), create).await?;
-    }
-    Ok(())
-}
-
-/// Copies vulnerability annotations. They follow all images, because kedge would carry one over to
-/// the next image of its tag.
-pub(super) async fn annotations(migration: &Migration<'_>, tags: &[Tagged]) -> Result<(), Failure> {
-    let digests: BTreeSet<&String> = tags.iter().map(|it| &it.digest).collect();
-
-    let copies = stream::iter(digests).map(async |digest| {
-        let result = annotations_of(migration, digest).await;
-        migration.attempt(&format!("the annotations of {digest}"), result).map(drop)
-    });
-    copies.buffer_unordered(migration.jobs).try_collect().await
-}
-
-async fn annotations_of(migration: &Migration<'_>, digest: &str) -> Result<(), Failure> {
-    let operation = || ListImageVulnAnnotations {
-        image_digest: digest.to_owned(),
-        query: AnnotationsQuery::default(),
-    };
-
-    let annotations = migration.anchore.optional_list(operation()).await?;
-    if annotations.is_empty() {
-        return Ok(());
-    }
-    let present = migration.node.call(operation()).await?.items;
-
-    for stored in annotations {
-        let create = async || {
-            let body: PackageVulnerabilityAnnotation = convert(&stored)?;
-            let is_same = |it: &PackageVulnerabilityAnnotation| {
-                it.package_identifier == body.package_identifier
-                    && it.annotation.vulnerability_id == body.annotation.vulnerability_id
-            };
-            if present.iter().any(is_same) {
-                return Ok(false);
-            }
-
-            migration
-                .node
-                .send(CreateImageVulnAnnotation { image_digest: digest.to_owned(), body })
-                .await?;
-            Ok(true)
-        };
-
-        let name = format!("{} of {digest}", text(&stored["annotation"], "vulnerability_id"));
-        migration.create("annotation", &name, create).await?;
+        create_once(migration, "correction", &text(&stored, "uuid"), create).await?;
     }
     Ok(())
 }
@@ -161,7 +120,7 @@ pub(super) async fn subscriptions(migration: &Migration<'_>) -> Result<(), Failu
                 }
                 Ok(true)
             };
-            migration.create("subscription", &format!("{kind} of {key}"), create).await?;
+            create_once(migration, "subscription", &format!("{kind} of {key}"), create).await?;
         }
     }
     Ok(())
@@ -186,7 +145,7 @@ pub(super) async fn archive_rules(migration: &Migration<'_>) -> Result<(), Failu
             migration.node.send(CreateAnalysisArchiveRule { body }).await?;
             Ok(true)
         };
-        migration.create("archive rule", &text(&stored, "rule_id"), create).await?;
+        create_once(migration, "archive rule", &text(&stored, "rule_id"), create).await?;
     }
     Ok(())
 }

@@ -22,6 +22,8 @@ pub(super) struct Report {
     copied: BTreeMap<&'static str, Counts>,
     pub(super) needs_secret: Vec<String>,
     pub(super) not_copied: Vec<String>,
+    /// The objects that differ from Anchore's because of a change in kedge or in the files.
+    pub(super) kept: Vec<String>,
     pub(super) failed: Vec<String>,
     /// The number of tags whose verdicts were compared.
     pub(super) compared_count: usize,
@@ -66,6 +68,7 @@ impl Report {
         self.copied.is_empty()
             && self.needs_secret.is_empty()
             && self.not_copied.is_empty()
+            && self.kept.is_empty()
             && self.failed.is_empty()
     }
 
@@ -114,6 +117,7 @@ impl Report {
             self.needs_secret.iter().map(|line| vec![line.clone()]),
         );
         section(&mut text, "Not copied", self.not_copied.iter().map(|line| vec![line.clone()]));
+        section(&mut text, "Left unchanged", self.kept.iter().map(|line| vec![line.clone()]));
         section(&mut text, "Failed", self.failed.iter().map(|line| vec![line.clone()]));
         section(&mut text, "Different findings", self.findings.iter().map(Difference::lines));
         section(&mut text, "Different verdicts", self.verdicts.iter().map(Difference::lines));

@@ -1,10 +1,13 @@
 //! Applies the files of a migration. Unlike `config apply`, it skips and reports the objects that
-//! cannot be created yet, so that a missing password does not hold up the images.
+//! cannot be created yet, so that a missing password does not hold up the images. It also leaves the
+//! objects that a user has created or changed on the node.
 
+use super::journal::{Journal, STARTED, version_of};
+use super::pause;
 use super::report::Report;
 use crate::commands::config::apply::{self, is_fatal};
-use crate::commands::config::kinds::Kind;
-use crate::commands::config::node::Node;
+use crate::commands::config::kinds::{Kind, policy};
+use crate::commands::config::node::{Node, State};
 use crate::commands::config::plan::{self, Action, Change, Options};
 use crate::commands::config::resource::{Key, Resource};
 use crate::commands::config::secrets::Secrets;
@@ -13,7 +16,9 @@ use crate::exit::Failure;
 use crate::text::shell;
 use crate::ui::Ui;
 use kedge_api::anchore::roles::ListRoles;
+use serde_json::json;
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::path::Path;
 
 /// Returns the changes that can be made, with their secrets.
@@ -22,15 +27,16 @@ pub(super) async fn plan(
     directory: &Path,
     only: &[String],
     secrets: &Secrets,
+    journal: &Journal,
     report: &RefCell<Report>,
 ) -> Result<Vec<Change>, Failure> {
     let mut desired = files::read(directory)?;
-    desired.retain(|it| {
-        only.is_empty() || it.key.account.is_empty() || only.contains(&it.key.account)
-    });
+    desired.retain(|it| is_selected(&it.key, only));
     remove_unknown_roles(node, &mut desired, report).await?;
 
-    let state = node.read_for(&desired).await?;
+    let mut state = node.read_for(&desired).await?;
+    pause::disregard(&mut state, directory)?;
+
     let problems = validate::problems(node, &desired, &state).await?;
     desired.retain(|resource| problems.iter().all(|it| it.key.as_ref() != Some(&resource.key)));
 
@@ -40,8 +46,71 @@ pub(super) async fn plan(
     let mut changes = plan::plan(&desired, &state, Options::default()).changes;
     for resource in desired.iter().filter(|it| changes.iter().all(|change| change.key != it.key)) {
         report.count(resource.key.kind.noun(), false);
+        journal.record(&resource.key.to_string(), &version_of(&resource.spec))?;
     }
 
+    changes.retain_mut(|change| respect_node(change, &state, journal, &mut report));
+    resolve_secrets(&mut changes, secrets, &mut report);
+
+    for change in &changes {
+        journal.record(&change.key.to_string(), STARTED)?;
+    }
+    Ok(changes)
+}
+
+/// Roles and groups belong to every selection.
+pub(super) fn is_selected(key: &Key, only: &[String]) -> bool {
+    let account = if key.kind == Kind::Account { &key.name } else { &key.account };
+    only.is_empty() || account.is_empty() || only.contains(account)
+}
+
+/// Returns false for a change that would undo a user's change on the node. For the same reason, a
+/// policy may stay inactive.
+fn respect_node(
+    change: &mut Change,
+    state: &State,
+    journal: &Journal,
+    report: &mut Report,
+) -> bool {
+    let Change { key, desired: Some(desired), current, .. } = change else { return false };
+    if current.as_ref().is_some_and(|it| plan::differences(desired, it).is_empty()) {
+        return true;
+    }
+
+    let is_replaceable = |it: &Resource| {
+        let is_new_account = it.key.kind == Kind::Account && it.spec == json!({});
+        let is_initial =
+            policy::is_default(it) || is_new_account && desired.spec["disabled"] != true;
+        is_initial || journal.version(&it.key.to_string()).is_some()
+    };
+    let fix = format!(
+        "to replace it, run 'kedgectl config apply {}'",
+        shell(&desired.origin.path.display().to_string())
+    );
+
+    let is_applied = journal.has(&key.to_string(), &version_of(&desired.spec));
+    if is_applied || current.as_ref().is_some_and(|it| !is_replaceable(it)) {
+        let state =
+            if current.is_some() { "kedge has other settings" } else { "it was deleted in kedge" };
+        report.kept.push(format!("{key}: {state}; {fix}"));
+        return false;
+    }
+
+    let mut policies = state.resources.values().filter(|it| it.key.kind == Kind::Policy);
+    let active = policies.find(|it| it.key.account == key.account && it.spec["active"] == true);
+
+    if let Some(active) = active.filter(|it| desired.spec["active"] == true && !is_replaceable(it))
+    {
+        report
+            .kept
+            .push(format!("{}: it stays active instead of '{}'; {fix}", active.key, key.name));
+        desired.spec["active"] = false.into();
+    }
+    true
+}
+
+/// Removes the changes that have to wait for a secret.
+fn resolve_secrets(changes: &mut Vec<Change>, secrets: &Secrets, report: &mut Report) {
     let mut waiting_registries: Vec<Key> = Vec::new();
     changes.retain_mut(|change| {
         let missing = secrets.resolve(change);
@@ -73,7 +142,6 @@ pub(super) async fn plan(
         }
         !is_waiting && !lacks_only_password
     });
-    Ok(changes)
 }
 
 /// A user or group is still created if one of its roles has no equivalent.
@@ -128,13 +196,19 @@ pub(super) async fn apply(
     ui: Ui,
     node: &Node,
     changes: Vec<Change>,
+    journal: &Journal,
     report: &RefCell<Report>,
 ) -> Result<(), Failure> {
+    let resources = changes.iter().filter_map(|change| change.desired.as_ref());
+    let versions: BTreeMap<Key, String> =
+        resources.map(|it| (it.key.clone(), version_of(&it.spec))).collect();
+
     let outcome = apply::apply(ui, node, changes).await;
     let mut report = report.borrow_mut();
 
     for key in &outcome.applied {
         report.count(key.kind.noun(), true);
+        journal.record(&key.to_string(), &versions[key])?;
     }
     for (key, failure) in outcome.failed {
         if is_fatal(&failure) {

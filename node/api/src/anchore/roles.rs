@@ -114,6 +114,9 @@ pub struct RoleMembership {
     pub domain_name: String,
     /// Time at which the role was granted.
     pub created_at: Timestamp,
+    /// Time at which a temporary role expires.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kedge_expires_at: Option<Timestamp>,
 }
 
 /// Query of `GET /v2/rbac-manager/roles/{role_name}/members`.

@@ -13,7 +13,7 @@ use kedge_api::kedge::team_roles::{
 use kedge_api::kedge::teams::ListTeams;
 use kedge_artifact::time::Timestamp;
 use kedge_client::Client;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The domain of roles that apply to the whole node.
@@ -23,10 +23,21 @@ pub(crate) const SYSTEM: &str = "system";
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct Grant {
     /// For a user, the default is the user's own account.
+    #[serde(deserialize_with = "not_empty")]
     pub(crate) account: String,
+    #[serde(deserialize_with = "not_empty")]
     pub(crate) team: String,
     pub(crate) role: String,
     pub(crate) expires_at: Option<Timestamp>,
+}
+
+/// An empty variable in a template must not widen a role from a team to its account.
+fn not_empty<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
+    let name = String::deserialize(deserializer)?;
+    if name.is_empty() {
+        return Err(serde::de::Error::custom("the name is empty"));
+    }
+    Ok(name)
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -103,6 +114,9 @@ pub(super) fn references(grants: &[Grant]) -> Vec<Reference> {
     for grant in grants {
         keys.insert(Key::new(Kind::Role, "", &grant.role));
         keys.extend((grant.account != SYSTEM).then(|| Key::new(Kind::Account, "", &grant.account)));
+        keys.extend(
+            (!grant.team.is_empty()).then(|| Key::new(Kind::Team, &grant.account, &grant.team)),
+        );
     }
 
     keys.into_iter().map(|key| Reference { field: "spec.roles".to_owned(), key }).collect()

@@ -9,6 +9,7 @@ use kedge_api::anchore::policies::{
 };
 use kedge_client::{Client, Request};
 use kedge_policy::PolicyDocument;
+use kedge_policy::default::{DEFAULT_POLICY_ID, default_policy};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
@@ -103,6 +104,12 @@ impl Settings for Policy {
         }
         spec
     }
+}
+
+/// Returns true for the policy that a new account gets, as long as it is unchanged.
+pub(crate) fn is_default(policy: &Resource) -> bool {
+    policy.key.name == DEFAULT_POLICY_ID
+        && policy.spec["document"] == json!(fields(&default_policy()))
 }
 
 fn fields(document: &PolicyDocument) -> Map<String, Value> {

@@ -166,6 +166,7 @@ async fn list_user_roles(
         for_account: row.account.0.clone(),
         domain_name: row.account.0,
         created_at: row.granted_at,
+        kedge_expires_at: row.expires_at,
     };
     Ok(found.into_iter().map(membership).collect())
 }
