@@ -12,10 +12,10 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
-from harness import CANARY, HERE, PASSWORD, WORK, Node, Request, Response, files_of, serve, wait_until
+from loopback import CANARY, HERE, PASSWORD, WORK, Node, Request, Response, files_of, serve, wait_until
 
 COUNT = int(sys.argv[1])
-SBOMS = [pathlib.Path(path).read_bytes() for path in sys.argv[2:] or [HERE / "syft.json"]]
+SBOMS = [pathlib.Path(path).read_bytes() for path in sys.argv[2:] or [str(HERE / "syft.json")]]
 DIGESTS = [f"sha256:{number + 1:064x}" for number in range(COUNT)]
 MOVING_TAG = "registry.example.com/shop/app0:latest"
 DIRECTORY = WORK / "migration"

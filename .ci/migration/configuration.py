@@ -6,7 +6,7 @@ import re
 import shlex
 import shutil
 
-from harness import CANARY, HERE, WORK, Node, Request, Response, files_of, serve
+from loopback import CANARY, HERE, WORK, Node, Request, Response, files_of, serve
 
 PUBLIC_KEY = """-----BEGIN PUBLIC KEY-----
 MFkwEwYHKoZIzj0CAQYIKoZIzj0DAQcDQgAE23VOATtEeH1YhPQJWgjAXhPf+l6T

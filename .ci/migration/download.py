@@ -7,7 +7,7 @@ import pathlib
 import tarfile
 import zipfile
 
-from harness import WORK, Node, Request, Response
+from loopback import WORK, Node, Request, Response
 
 CLIENTS = WORK / "clients"
 

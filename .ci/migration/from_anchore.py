@@ -9,7 +9,7 @@ import json
 import urllib.parse
 from typing import Any
 
-from harness import CANARY, HERE, PASSWORD, WORK, Node, Request, Response, files_of, serve
+from loopback import CANARY, HERE, PASSWORD, WORK, Node, Request, Response, files_of, serve
 
 TIME = "2026-05-11T18:04:17Z"
 DATES = {"created_at": TIME, "last_updated": TIME}
@@ -137,7 +137,7 @@ def image_responses() -> dict[str, Any]:
     }
 
     # Unlike kedge, this Anchore has no data on CVE-2026-990001, so the image passes.
-    evaluation = {
+    evaluation: dict[str, Any] = {
         "details": {"findings": [], "policy_action": "go", "remediations": []},
         "comparison_image_digest": None,
         "evaluation_time": TIME,

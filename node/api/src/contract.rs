@@ -110,7 +110,7 @@ mod tests {
     ];
 
     /// Routes whose handler never succeeds.
-    const NOT_IMPLEMENTED_ROUTES: &[&str] = &["saml_sso", "get_anchorectl", "delete_service"];
+    const NOT_IMPLEMENTED_ROUTES: &[&str] = &["saml_sso", "delete_service"];
 
     #[test]
     fn every_contract_operation_is_served_or_listed_as_unsupported() {

@@ -221,9 +221,13 @@ async fn subscriptions_are_those_of_the_contract() {
     assert_eq!(node.admin.delete(&place).await.status, StatusCode::NO_CONTENT);
     assert_eq!(node.admin.get(&place).await.json(), json!([]));
     assert_eq!(node.admin.put(&place, &record).await.status, StatusCode::NOT_FOUND);
-    let unknown = json!({"subscription_key": tag, "subscription_type": "alerts"});
+
+    let alerts = json!({"subscription_key": tag, "subscription_type": "alerts"});
+    assert_eq!(node.admin.post("/v2/subscriptions", &alerts).await.json()[0]["active"], true);
+
+    let unknown = json!({"subscription_key": tag, "subscription_type": "news"});
     let refused = node.admin.post("/v2/subscriptions", &unknown).await;
-    assert!(refused.text.contains("alerts is not a supported subscription type"));
+    assert!(refused.text.contains("news is not a supported subscription type"));
     let missing = format!("/v2/repositories?repository={}/no/such", registry.host());
     let refused = node.admin.post(&missing, &json!({})).await;
     assert_eq!(refused.status, StatusCode::NOT_FOUND);
