@@ -59,11 +59,14 @@ fn path_of(key: &Key) -> PathBuf {
     let account = Path::new("accounts").join(file_name(&key.account));
     let directory = key.kind.directory();
 
-    match key.kind {
-        Kind::Account => Path::new(directory).join(name).join("account.yaml"),
-        Kind::TeamRules => account.join(format!("{directory}.yaml")),
-        kind if kind.is_in_account() => account.join(directory).join(format!("{name}.yaml")),
-        _ => Path::new(directory).join(format!("{name}.yaml")),
+    if key.kind == Kind::Account {
+        Path::new(directory).join(name).join("account.yaml")
+    } else if key.kind == Kind::TeamRules {
+        account.join(format!("{directory}.yaml"))
+    } else if key.kind.is_in_account() {
+        account.join(directory).join(format!("{name}.yaml"))
+    } else {
+        Path::new(directory).join(format!("{name}.yaml"))
     }
 }
 

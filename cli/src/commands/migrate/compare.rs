@@ -24,7 +24,7 @@ pub(super) async fn compare(migration: &Migration<'_>, tags: &[Tagged]) -> Resul
     }
 
     let stage = migration.ui.stage(&format!("Comparing the images of {}", migration.account));
-    let done = Cell::new(0);
+    let done = Cell::new(0_usize);
     let mut digests = BTreeSet::new();
 
     let comparisons = stream::iter(tags).map(|tagged| {
@@ -38,7 +38,7 @@ pub(super) async fn compare(migration: &Migration<'_>, tags: &[Tagged]) -> Resul
             done.set(done.get() + 1);
             let progress = format!("{} of {} tags", done.get(), tags.len());
             stage.detail(&progress);
-            if done.get() % LOGGED_EVERY == 0 {
+            if done.get().is_multiple_of(LOGGED_EVERY) {
                 stage.log(&progress);
             }
             migration.attempt(&format!("the comparison of {}", tagged.label()), result).map(drop)

@@ -147,7 +147,7 @@ async fn copy_repositories(
     }
 
     let stage = migration.ui.stage(&format!("Copying the images of {}", migration.account));
-    let done = Cell::new(0);
+    let done = Cell::new(0_usize);
 
     let copy_repository = async |all: Vec<&Tagged>| {
         for of_image in all.chunk_by(|a, b| a.digest == b.digest) {
@@ -161,7 +161,7 @@ async fn copy_repositories(
                 done.set(done.get() + 1);
                 let progress = format!("{} of {total} tags", done.get());
                 stage.detail(&progress);
-                if done.get() % LOGGED_EVERY == 0 {
+                if done.get().is_multiple_of(LOGGED_EVERY) {
                     stage.log(&progress);
                 }
             }
@@ -169,7 +169,7 @@ async fn copy_repositories(
         Ok::<(), Failure>(())
     };
 
-    let copies = stream::iter(repositories).map(|all| copy_repository(all));
+    let copies = stream::iter(repositories).map(&copy_repository);
     copies.buffer_unordered(migration.jobs).try_collect::<()>().await?;
 
     stage.done(&format!("Read the images of {}", migration.account), &count(total, "tag"));

@@ -122,11 +122,11 @@ fn resolve_secrets(changes: &mut Vec<Change>, secrets: &Secrets, report: &mut Re
         }
 
         for (_, cause) in &missing {
-            report.needs_secret.push(match key.kind {
-                Kind::User => {
-                    format!("{key}: cannot log in, because {cause}; or run 'kedgectl user set-password {}'", shell(&key.name))
-                }
-                _ => format!("{key}: not applied, because {cause}"),
+            report.needs_secret.push(if key.kind == Kind::User {
+                let command = format!("kedgectl user set-password {}", shell(&key.name));
+                format!("{key}: cannot log in, because {cause}; or run '{command}'")
+            } else {
+                format!("{key}: not applied, because {cause}")
             });
         }
 
@@ -136,7 +136,8 @@ fn resolve_secrets(changes: &mut Vec<Change>, secrets: &Secrets, report: &mut Re
         }
 
         // An existing user that only lacks its password has nothing to apply yet.
-        let lacks_only_password = change.action == Action::Update && !missing.is_empty() && change.differences.len() == 1;
+        let lacks_only_password =
+            change.action == Action::Update && !missing.is_empty() && change.differences.len() == 1;
         if lacks_only_password {
             report.count(key.kind.noun(), false);
         }
