@@ -214,6 +214,10 @@ def first_run(node: Node) -> None:
     assert "accounts/shop/policies/strict.yaml" in files_of(DIRECTORY)
     assert [it["name"] for it in node.get("/v2/accounts", "admin")] == ["admin"]
 
+    # The group has a role in an account that this run omits.
+    node.run("migrate", ANCHORE, DIRECTORY, "--only", "admin")
+    assert [it["name"] for it in node.get("/v2/accounts", "admin")] == ["admin"]
+
     report = migrate(node)
     require_lines(report, "needs_secret", ["alice", f"registry '{REGISTRY}'", "waits for the registry"])
     require_lines(report, "not_copied", ["sam@", "jenkins", "no-such-role", "newer", "shop/broken", "1 archived image"])
@@ -240,6 +244,10 @@ def first_run(node: Node) -> None:
     assert [it["registry_user"] for it in node.get("/v2/registries")] == ["bot"]
     assert len(node.get("/v2/subscriptions", subscription_type="repo_update")) == 1
     assert len(node.get("/v2/archives/rules")) == 1
+
+    node.run("migrate", ANCHORE, DIRECTORY, "--only", "admin")
+    [group] = node.get("/v2/system/user-groups", "admin")
+    assert [it["domain_name"] for it in group["account_roles"]["items"]] == ["shop"], group
     print("ok: responses in Anchore's shape")
 
 

@@ -52,7 +52,7 @@ struct Reader<'a> {
     directory: &'a Path,
     report: &'a RefCell<Report>,
     converted: Converted,
-    /// The selected accounts, also the disabled ones.
+    /// The accounts of this run and of earlier ones, also the disabled ones.
     selected: BTreeSet<String>,
     groups_of_users: BTreeMap<String, BTreeSet<String>>,
 }
@@ -61,6 +61,7 @@ pub(super) async fn read(
     anchore: &Anchore,
     only: &[String],
     directory: &Path,
+    existing: &[Resource],
     report: &RefCell<Report>,
 ) -> Result<Converted, Failure> {
     let mut accounts = anchore.list(ListAccounts { query: ListAccountsQuery::default() }).await?;
@@ -71,7 +72,10 @@ pub(super) async fn read(
     }
     accounts.retain(|it| only.is_empty() || only.contains(&text(it, "name")));
 
-    let selected = accounts.iter().map(|it| text(it, "name")).collect();
+    let earlier = existing.iter().filter(|it| it.key.kind == Kind::Account);
+    let earlier = earlier.map(|it| it.key.name.clone());
+    let selected = accounts.iter().map(|it| text(it, "name")).chain(earlier).collect();
+
     let converted = Converted::default();
     let mut reader = Reader {
         anchore,

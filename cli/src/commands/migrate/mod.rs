@@ -22,6 +22,7 @@ use self::anchore::Anchore;
 use self::journal::Journal;
 use self::report::Report;
 use crate::commands::config::apply::is_fatal;
+use crate::commands::config::files;
 use crate::commands::config::node::Node;
 use crate::commands::config::resource::Key;
 use crate::commands::system;
@@ -192,13 +193,20 @@ async fn migrate(
     report: &RefCell<Report>,
 ) -> Result<(), Failure> {
     let directory = &args.directory;
+    let existing = if directory.exists() { files::read(directory)? } else { Vec::new() };
     let node = if args.write_only { None } else { Some(connect_to_node(session, anchore).await?) };
 
     let stage = session.ui.stage("Reading the configuration");
-    let converted = configuration::read(anchore, &args.only, directory, report).await?;
+    let converted = configuration::read(anchore, &args.only, directory, &existing, report).await?;
     let is_complete = report.borrow().failed.is_empty();
     let was_read = |key: &Key| is_complete && setup::is_selected(key, &args.only);
-    directory::write(directory, converted.resources, was_read, &mut report.borrow_mut())?;
+    directory::write(
+        directory,
+        &existing,
+        converted.resources,
+        was_read,
+        &mut report.borrow_mut(),
+    )?;
     stage.done("Wrote the configuration", &directory.display().to_string());
 
     let Some(node) = node else { return Ok(()) };

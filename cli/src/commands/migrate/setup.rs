@@ -6,6 +6,7 @@ use super::journal::{Journal, STARTED, version_of};
 use super::pause;
 use super::report::Report;
 use crate::commands::config::apply::{self, is_fatal};
+use crate::commands::config::kinds::grant::SYSTEM;
 use crate::commands::config::kinds::{Kind, policy};
 use crate::commands::config::node::{Node, State};
 use crate::commands::config::plan::{self, Action, Change, Options};
@@ -157,6 +158,11 @@ async fn remove_unknown_roles(
         desired.iter().filter(|it| it.key.kind == Kind::Role).map(|it| it.key.name.clone()),
     );
 
+    let accounts = desired.iter().filter(|it| it.key.kind == Kind::Account).map(|it| &it.key.name);
+    let mut accounts: Vec<String> =
+        accounts.chain(node.accounts.iter().map(|it| &it.name)).cloned().collect();
+    accounts.push(SYSTEM.to_owned());
+
     for Resource { key, spec, origin, .. } in desired {
         let Some(roles) = spec.get_mut("roles").and_then(|it| it.as_array_mut()) else { continue };
 
@@ -171,6 +177,9 @@ async fn remove_unknown_roles(
             );
             report.borrow_mut().not_copied.push(line);
         }
+
+        // The run that copies such an account grants the role.
+        roles.retain(|it| accounts.iter().any(|name| it["account"] == *name));
 
         if roles.is_empty()
             && let Some(fields) = spec.as_object_mut()
