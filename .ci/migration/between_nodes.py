@@ -136,7 +136,7 @@ def later_image_keeps_its_tag(source: Node, target: Node, migrate: list[object])
 
     on_target = f"sha256:{'a' * 64}"
     target.import_image(SBOMS[0], on_target, MOVING_TAG)
-    assert "kedge received this image after" in target.run(*migrate)
+    assert "which only kedge has" in target.run(*migrate)
     assert current() == on_target
 
     on_source = f"sha256:{'b' * 64}"

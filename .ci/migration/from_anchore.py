@@ -9,7 +9,7 @@ import json
 import urllib.parse
 from typing import Any
 
-from loopback import CANARY, HERE, PASSWORD, WORK, Node, Request, Response, files_of, serve
+from loopback import CANARY, HERE, PASSWORD, WORK, Node, Request, Response, files_of, serve, wait_until
 
 TIME = "2026-05-11T18:04:17Z"
 DATES = {"created_at": TIME, "last_updated": TIME}
@@ -159,6 +159,7 @@ def image_responses() -> dict[str, Any]:
     return {
         "/summaries/image-tags": {"items": [tag_summary(TAG, DIGEST, "analyzed"), unanalyzed], "total_rows": 2},
         "/archives/images": [DATES | {"image_digest": f"sha256:{'3' * 64}", "status": "archived"}],
+        "/images": {"items": [image]},
         IMAGE: image,
         f"{IMAGE}/sboms/native-json": SBOM,
         f"{IMAGE}/check": {"policy_id": "strict", "image_digest": DIGEST, "evaluated_tag": TAG, "evaluations": [evaluation]},
@@ -200,8 +201,8 @@ def active_policy(node: Node) -> Any:
     return next(it["policy_id"] for it in node.get("/v2/policies") if it["active"])
 
 
-def statuses(node: Node) -> list[str]:
-    return [it["annotation"]["status"] for it in node.get(f"/v2{IMAGE}/vuln-annotations")["items"]]
+def statuses(node: Node, digest: str = DIGEST) -> list[str]:
+    return [it["annotation"]["status"] for it in node.get(f"/v2/images/{digest}/vuln-annotations")["items"]]
 
 
 def require_lines(report: dict[str, Any], section: str, expected: list[str]) -> None:
@@ -261,11 +262,20 @@ def later_runs_follow_anchore(node: Node) -> None:
     migrate(node)
     assert active_policy(node) == "second" and statuses(node) == ["not_affected"]
 
+    rebuilt = f"sha256:{'4' * 64}"
+    node.import_image(json.dumps(SBOM).encode(), rebuilt, TAG)
+    wait_until("a carried annotation", lambda: statuses(node, rebuilt))
+
     withdrawn = annotations.pop()
+    migrate(node)
+    assert statuses(node) == statuses(node, rebuilt) == []
+
+    expired = withdrawn["annotation"] | {"kedge_expires_at": TIME}
+    annotations.append(withdrawn | {"annotation": expired})
     migrate(node)
     assert statuses(node) == []
 
-    annotations.append(withdrawn)
+    annotations[0] = withdrawn
     migrate(node)
     assert statuses(node) == ["not_affected"]
     print("ok: later runs follow Anchore")
@@ -277,9 +287,16 @@ def later_runs_keep_changes_in_kedge(node: Node) -> None:
     node.run("-y", "user", "delete", "alice", "--account", "shop")
     node.run("-A", "shop", "policy", "activate", "strict")
 
+    # Anchore changes the same objects.
+    SHOP[f"{IMAGE}/vuln-annotations"]["items"][0]["annotation"]["status_notes"] = "reviewed"
+    SYSTEM["/rbac-manager/users/alice/roles"].append(membership("read-only"))
+
     require_lines(migrate(node), "kept", ["annotation CVE-2026-990003", "user 'alice'", "policy 'second'"])
     assert statuses(node) == [] and active_policy(node) == "strict"
     assert node.get("/v2/accounts/shop/users") == []
+
+    node.run("-y", "-A", "shop", "image", "delete", DIGEST, "--force")
+    require_lines(migrate(node), "kept", [f"{TAG} ({DIGEST[7:19]}) in shop: it was deleted"])
     print("ok: later runs keep changes in kedge")
 
 
@@ -289,9 +306,12 @@ def a_node_in_use_keeps_its_settings(node: Node) -> None:
     node.run("-A", "shop", "policy", "add", WORK / "ours.json", "--activate")
     node.run("user", "add", "alice", "-A", "shop", "--role", "read-only", env={"KEDGE_USER_PASSWORD": PASSWORD})
 
-    require_lines(migrate(node), "kept", ["policy 'ours' in shop: it stays active", "user 'alice'"])
+    SYSTEM["/system/user-groups"].clear()
+
+    require_lines(migrate(node), "kept", ["group 'platform': Anchore no longer has it", "policy 'ours' in shop: it stays active", "user 'alice'"])
     assert active_policy(node) == "ours" and len(node.get("/v2/images")["items"]) == 1
     assert [it["role"] for it in node.get("/v2/rbac-manager/users/alice/roles")] == ["read-only"]
+    assert node.get("/v2/system/user-groups", "admin") == []
     print("ok: a node in use keeps its settings")
 
 

@@ -6,6 +6,7 @@ use super::node::{ADMIN, State};
 use super::resource::{Key, Resource};
 use kedge_api::anchore::users::Secret;
 use serde::Serialize;
+use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Debug, Clone, Copy, Default)]
@@ -126,6 +127,15 @@ pub(crate) fn differences(desired: &Resource, current: &Resource) -> Vec<String>
     }
 
     difference::between(&current.spec, &spec)
+}
+
+/// Returns the node's settings, without those that `desired` leaves to the node.
+pub(crate) fn managed_spec(desired: &Resource, current: &Resource) -> Value {
+    let kept = with_settings!(desired.key.kind, S => S::KEPT_IF_OMITTED);
+
+    let mut fields = current.spec.as_object().cloned().unwrap_or_default();
+    fields.retain(|field, _| !kept.contains(&field.as_str()) || !desired.spec[field].is_null());
+    fields.into()
 }
 
 /// Returns the objects that the files lack, in the accounts that they declare. Roles and groups

@@ -13,100 +13,161 @@ use kedge_api::anchore::annotations::{
     ListImageVulnAnnotations, PackageVulnerabilityAnnotation as Annotation,
     UpdateImageVulnAnnotation,
 };
+use kedge_api::anchore::images::{ListImages, ListImagesQuery};
 use kedge_artifact::time::Timestamp;
 use serde_json::json;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 /// Runs after all images, because kedge would carry an annotation over to the next image of its tag.
 pub(super) async fn copy(migration: &Migration<'_>, tags: &[Tagged]) -> Result<(), Failure> {
-    let digests: BTreeSet<&String> = tags.iter().map(|it| &it.digest).collect();
+    let mut by_digest: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    for Tagged { tag, digest } in tags {
+        by_digest.entry(digest).or_default().push(tag);
+    }
 
-    let copies = stream::iter(digests).map(async |digest| {
-        let result = copy_of_image(migration, digest).await;
+    let copies = stream::iter(&by_digest).map(async |(digest, tags)| {
+        let result = Image { migration, digest, tags }.copy().await;
         migration.attempt(&format!("the annotations of {digest}"), result).map(drop)
     });
     copies.buffer_unordered(migration.jobs).try_collect().await
 }
 
-async fn copy_of_image(migration: &Migration<'_>, digest: &str) -> Result<(), Failure> {
-    let operation = || ListImageVulnAnnotations {
-        image_digest: digest.to_owned(),
-        query: AnnotationsQuery::default(),
-    };
-    let prefix = format!("annotation {} {digest} ", migration.account);
-    let by_key = |it: Annotation| {
-        let subject = json!([it.annotation.vulnerability_id, it.package_identifier]);
-        (format!("{prefix}{subject}"), it)
-    };
-
-    let stored = migration.anchore.optional_list(operation()).await?;
-    let stored = stored.iter().map(convert).collect::<Result<Vec<Annotation>, _>>()?;
-    let wanted: BTreeMap<_, _> = stored.into_iter().filter(is_current).map(by_key).collect();
-
-    let copied_keys = migration.journal.keys_after(&prefix);
-    if wanted.is_empty() && copied_keys.is_empty() {
-        return Ok(());
-    }
-
-    let present = migration.node.call(operation()).await?.items;
-    let present: BTreeMap<_, _> = present.into_iter().map(by_key).collect();
-
-    for key in copied_keys.iter().filter(|key| !wanted.contains_key(*key)) {
-        if let Some(withdrawn) = present.get(key) {
-            let operation = DeleteImageVulnAnnotation {
-                image_digest: digest.to_owned(),
-                vuln_annotation_uuid: uuid(withdrawn),
-            };
-            migration.node.send(operation).await?;
-        }
-        migration.journal.forget(key)?;
-    }
-
-    for (key, annotation) in wanted {
-        let name =
-            format!("{} of {}", annotation.annotation.vulnerability_id, short_digest(digest));
-        let put = async || put(migration, digest, &key, annotation, present.get(&key)).await;
-        migration.create("annotation", &name, put).await?;
-    }
-    Ok(())
+struct Image<'a> {
+    migration: &'a Migration<'a>,
+    digest: &'a str,
+    tags: &'a [&'a str],
 }
 
-/// Returns true if the node has changed.
-async fn put(
-    migration: &Migration<'_>,
-    digest: &str,
-    key: &str,
-    wanted: Annotation,
-    present: Option<&Annotation>,
-) -> Result<bool, Failure> {
-    let Migration { journal, node, .. } = migration;
-    let version = version_of(&json!(wanted));
-    let is_equal = present.is_some_and(|it| it.annotation.status == wanted.annotation.status);
-    let is_foreign = present.is_some() && journal.version(key).is_none();
-
-    if journal.has(key, &version) || is_foreign {
-        if is_equal {
-            journal.record(key, &version)?;
-        } else {
-            let id = &wanted.annotation.vulnerability_id;
-            let object = format!("annotation {id} of {}", short_digest(digest));
-            migration.note_kept(&object, "it was changed or deleted in kedge");
-        }
-        return Ok(false);
+impl Image<'_> {
+    /// Returns the start of the journal's keys for this image.
+    fn prefix(&self) -> String {
+        format!("annotation {} {} ", self.migration.account, self.digest)
     }
 
-    let image_digest = digest.to_owned();
-    match present.map(uuid) {
-        Some(vuln_annotation_uuid) => {
+    fn key(&self, annotation: &Annotation) -> String {
+        let subject =
+            json!([annotation.annotation.vulnerability_id, annotation.package_identifier]);
+        format!("{}{subject}", self.prefix())
+    }
+
+    fn list(&self) -> ListImageVulnAnnotations {
+        let image_digest = self.digest.to_owned();
+        ListImageVulnAnnotations { image_digest, query: AnnotationsQuery::default() }
+    }
+
+    async fn copy(&self) -> Result<(), Failure> {
+        let Migration { anchore, journal, node, .. } = self.migration;
+        let by_key = |it: Annotation| (self.key(&it), it);
+
+        let stored = anchore.optional_list(self.list()).await?;
+        let stored = stored.iter().map(convert).collect::<Result<Vec<Annotation>, _>>()?;
+        let wanted: BTreeMap<_, _> = stored.into_iter().filter(is_current).map(by_key).collect();
+
+        let copied_keys = journal.keys_after(&self.prefix());
+        if wanted.is_empty() && copied_keys.is_empty() {
+            return Ok(());
+        }
+
+        let present = node.call(self.list()).await?.items;
+        let present: BTreeMap<_, _> = present.into_iter().map(by_key).collect();
+
+        for key in copied_keys.iter().filter(|key| !wanted.contains_key(*key)) {
+            self.delete_carried(key).await?;
+            if let Some(copy) = present.get(key).filter(|it| journal.has(key, &version(it))) {
+                self.delete(copy).await?;
+            }
+            journal.forget(key)?;
+        }
+
+        for (key, annotation) in wanted {
+            let id = &annotation.annotation.vulnerability_id;
+            let name = format!("{id} of {}", short_digest(self.digest));
+
+            let put = async || self.put(&name, annotation, present.get(&key)).await;
+            self.migration.create("annotation", &name, put).await?;
+        }
+        Ok(())
+    }
+
+    /// Returns true if the node has changed.
+    async fn put(
+        &self,
+        name: &str,
+        wanted: Annotation,
+        present: Option<&Annotation>,
+    ) -> Result<bool, Failure> {
+        let Migration { journal, node, .. } = self.migration;
+        let key = self.key(&wanted);
+        let wanted_version = version(&wanted);
+        let node_version = present.map(version);
+
+        if node_version.as_ref() == Some(&wanted_version) {
+            journal.record(&key, &wanted_version)?;
+            return Ok(false);
+        }
+
+        let copied_version = journal.version(&key);
+        let is_carried = present.is_some_and(|it| it.annotation.kedge_carried_from.is_some());
+        if node_version != copied_version && !(is_carried && copied_version.is_none()) {
+            self.migration
+                .note_kept(&format!("annotation {name}"), "it was changed or deleted in kedge");
+            return Ok(false);
+        }
+
+        let image_digest = self.digest.to_owned();
+        if let Some(vuln_annotation_uuid) = present.map(uuid) {
+            self.delete_carried(&key).await?;
+
             let body = wanted.annotation;
             node.send(UpdateImageVulnAnnotation { image_digest, vuln_annotation_uuid, body })
                 .await?;
+        } else {
+            node.send(CreateImageVulnAnnotation { image_digest, body: wanted }).await?;
         }
-        None => node.send(CreateImageVulnAnnotation { image_digest, body: wanted }).await?,
+
+        journal.record(&key, &wanted_version)?;
+        Ok(true)
     }
 
-    journal.record(key, &version)?;
-    Ok(true)
+    /// Deletes the copies that the node has carried over to other images of the tags.
+    async fn delete_carried(&self, key: &str) -> Result<(), Failure> {
+        let Migration { journal, node, .. } = self.migration;
+
+        for tag in self.tags {
+            let full_tag = Some((*tag).to_owned());
+            let query =
+                ListImagesQuery { full_tag, history: Some(true), ..ListImagesQuery::default() };
+
+            for image in node.call(ListImages { query }).await?.items {
+                let other = Image { digest: &image.image_digest.to_string(), ..*self };
+
+                for annotation in node.call(other.list()).await?.items {
+                    let is_carried = annotation.annotation.kedge_carried_from.is_some();
+                    let is_from_anchore = journal.version(&other.key(&annotation)).is_some();
+
+                    if is_carried && !is_from_anchore && self.key(&annotation) == key {
+                        other.delete(&annotation).await?;
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn delete(&self, annotation: &Annotation) -> Result<(), Failure> {
+        let image_digest = self.digest.to_owned();
+        let operation =
+            DeleteImageVulnAnnotation { image_digest, vuln_annotation_uuid: uuid(annotation) };
+        Ok(self.migration.node.send(operation).await?)
+    }
+}
+
+/// Covers the fields that Anchore and the node have in common.
+fn version(Annotation { annotation: it, .. }: &Annotation) -> String {
+    let texts = [&it.status_notes, &it.justification, &it.impact_statement, &it.action_statement];
+    let texts = texts.map(|text| text.as_deref().unwrap_or_default());
+
+    version_of(&json!([it.status, texts, it.kedge_expires_at]))
 }
 
 fn is_current(annotation: &Annotation) -> bool {

@@ -73,7 +73,14 @@ pub(super) async fn read(
     accounts.retain(|it| only.is_empty() || only.contains(&text(it, "name")));
 
     let earlier = existing.iter().filter(|it| it.key.kind == Kind::Account);
-    let earlier = earlier.map(|it| it.key.name.clone());
+    let earlier: Vec<String> = earlier.map(|it| it.key.name.clone()).collect();
+
+    for name in earlier.iter().filter(|name| !only.is_empty() && !only.contains(name)) {
+        let line =
+            format!("the users of {name}, and their roles in all accounts: --only omits them");
+        report.borrow_mut().kept.push(line);
+    }
+
     let selected = accounts.iter().map(|it| text(it, "name")).chain(earlier).collect();
 
     let converted = Converted::default();

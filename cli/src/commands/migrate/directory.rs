@@ -5,17 +5,18 @@ use super::report::Report;
 use crate::commands::config::export;
 use crate::commands::config::resource::{Key, Resource};
 use crate::exit::Failure;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 /// `was_read` returns true for an object that `converted` would have if Anchore had it.
+/// Returns the objects that Anchore has deleted.
 pub(super) fn write(
     root: &Path,
     existing: &[Resource],
     converted: Vec<Resource>,
     was_read: impl Fn(&Key) -> bool,
     report: &mut Report,
-) -> Result<(), Failure> {
+) -> Result<BTreeSet<Key>, Failure> {
     let journal = Journal::open(root, "files")?;
     let mut unseen: BTreeMap<&Key, &Resource> = existing.iter().map(|it| (&it.key, it)).collect();
 
@@ -39,14 +40,21 @@ pub(super) fn write(
         }
     }
 
+    let mut withdrawn = BTreeSet::new();
     for (key, file) in unseen {
         if was_read(key) && journal.version(&key.to_string()).is_some() {
-            let fix =
-                format!("delete it in kedge, and remove it from {}", file.origin.path.display());
+            let fix = format!(
+                "delete any copy in kedge, and remove it from {}",
+                file.origin.path.display()
+            );
             report.kept.push(format!("{key}: Anchore no longer has it; {fix}"));
+            withdrawn.insert(key.clone());
         }
     }
 
     export::write(root, existing, &written, false)?;
-    written.iter().try_for_each(|(key, it)| journal.record(&key.to_string(), &version_of(&it.spec)))
+    for (key, resource) in &written {
+        journal.record(&key.to_string(), &version_of(&resource.spec))?;
+    }
+    Ok(withdrawn)
 }

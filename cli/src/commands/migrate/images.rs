@@ -83,6 +83,8 @@ pub(super) async fn copy(migration: &Migration<'_>) -> Result<Vec<Tagged>, Failu
     for tagged in analyzed(&rows) {
         if present.contains(tagged) || archived.contains(&tagged.digest) {
             migration.count("image tag", false);
+        } else if migration.journal.version(&journal_key(migration, tagged)).is_some() {
+            migration.note_kept(&tagged.label(), "it was deleted in kedge");
         } else {
             by_repository.entry(tagged.repository()).or_default().push(tagged);
         }
@@ -93,7 +95,16 @@ pub(super) async fn copy(migration: &Migration<'_>) -> Result<Vec<Tagged>, Failu
     correct_tags(migration, &rows, &after).await?;
 
     let copied: BTreeSet<&Tagged> = analyzed(&after).collect();
-    Ok(analyzed(&rows).filter(|it| copied.contains(it)).cloned().collect())
+    let copied: Vec<Tagged> = analyzed(&rows).filter(|it| copied.contains(it)).cloned().collect();
+
+    for tagged in &copied {
+        migration.journal.record(&journal_key(migration, tagged), "copied")?;
+    }
+    Ok(copied)
+}
+
+fn journal_key(migration: &Migration<'_>, tagged: &Tagged) -> String {
+    format!("image {} {} {}", migration.account, tagged.tag, tagged.digest)
 }
 
 /// Returns all tags, oldest first.
@@ -225,8 +236,10 @@ async fn correct_tag(
         .filter(|row| !times.contains_key(&row.tagged) && row.detected_at > newest_time);
 
     if let Some(Row { tagged, .. }) = later.max_by_key(|row| row.tagged.digest == current) {
-        let reason =
-            format!("kedge received this image after Anchore's {}", short_digest(&newest.digest));
+        let reason = format!(
+            "the tag keeps this image, which only kedge has, instead of Anchore's {}",
+            short_digest(&newest.digest)
+        );
         migration.note_kept(&tagged.label(), &reason);
         return if tagged.digest == current { Ok(()) } else { point_back(migration, tagged).await };
     }

@@ -200,7 +200,7 @@ async fn migrate(
     let converted = configuration::read(anchore, &args.only, directory, &existing, report).await?;
     let is_complete = report.borrow().failed.is_empty();
     let was_read = |key: &Key| is_complete && setup::is_selected(key, &args.only);
-    directory::write(
+    let withdrawn = directory::write(
         directory,
         &existing,
         converted.resources,
@@ -218,8 +218,9 @@ async fn migrate(
     let cluster_id = node.client.call(GetClusterStatus {}).await?.cluster_id;
     let journal =
         &Journal::open(directory, &cluster_id.replace(|c: char| !c.is_ascii_hexdigit(), ""))?;
+    let is_wanted = |key: &Key| setup::is_selected(key, &args.only) && !withdrawn.contains(key);
     let mut changes =
-        setup::plan(&node, directory, &args.only, &converted.secrets, journal, report).await?;
+        setup::plan(&node, directory, is_wanted, &converted.secrets, journal, report).await?;
 
     pause::pause(session.ui, &node, &converted.accounts, directory).await?;
     let late = changes

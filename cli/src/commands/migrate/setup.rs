@@ -26,13 +26,13 @@ use std::path::Path;
 pub(super) async fn plan(
     node: &Node,
     directory: &Path,
-    only: &[String],
+    is_wanted: impl Fn(&Key) -> bool,
     secrets: &Secrets,
     journal: &Journal,
     report: &RefCell<Report>,
 ) -> Result<Vec<Change>, Failure> {
     let mut desired = files::read(directory)?;
-    desired.retain(|it| is_selected(&it.key, only));
+    desired.retain(|it| is_wanted(&it.key));
     remove_unknown_roles(node, &mut desired, report).await?;
 
     let mut state = node.read_for(&desired).await?;
@@ -89,8 +89,11 @@ fn respect_node(
         shell(&desired.origin.path.display().to_string())
     );
 
-    let is_applied = journal.has(&key.to_string(), &version_of(&desired.spec));
-    if is_applied || current.as_ref().is_some_and(|it| !is_replaceable(it)) {
+    let copied_version = journal.version(&key.to_string()).filter(|version| version != STARTED);
+    let node_version = current.as_ref().map(|it| version_of(&plan::managed_spec(desired, it)));
+    let is_changed_on_node = copied_version.is_some() && copied_version != node_version;
+
+    if is_changed_on_node || current.as_ref().is_some_and(|it| !is_replaceable(it)) {
         let state =
             if current.is_some() { "kedge has other settings" } else { "it was deleted in kedge" };
         report.kept.push(format!("{key}: {state}; {fix}"));
@@ -105,7 +108,7 @@ fn respect_node(
         report
             .kept
             .push(format!("{}: it stays active instead of '{}'; {fix}", active.key, key.name));
-        desired.spec["active"] = false.into();
+        desired.spec = json!({"document": desired.spec["document"]});
     }
     true
 }
