@@ -125,7 +125,9 @@ pub(crate) fn kept(
             })
         })
         .collect();
-    found.sort_by_key(|kept| kept.at);
+
+    // Names have whole seconds. Within one, a complete backup must not hide an incomplete one.
+    found.sort_by_key(|kept| (kept.at, kept.is_incomplete));
     found
 }
 
