@@ -1,6 +1,6 @@
 // Mocks Entra ID (issuer /entra) and Google (issuer /google) on loopback. The authorization code is a
 // JSON object with the user's claims. If FOLDER/error exists, Entra ID rejects a refresh with the
-// AADSTS code in that file. actors/identity/tests/it/vendors.rs names the sources of the responses.
+// AADSTS code in that file. actors/clients/identity/tests/it/vendors.rs names the sources of the responses.
 //
 // usage: node cloud.mjs PORT FOLDER
 import { generateKeyPairSync, sign } from 'node:crypto';

@@ -29,7 +29,7 @@ import zipfile
 from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
-DATABASE = HERE / "../../actors/catalogers/testdata/rpm/rpmdb.sqlite.zst"
+DATABASE = HERE / "../../actors/engines/catalogers/testdata/rpm/rpmdb.sqlite.zst"
 SEED = random.Random(1)
 
 

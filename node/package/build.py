@@ -101,7 +101,7 @@ class Release:
         folder = options.programs or programs.build(ROOT, options.target)
         self.programs = [programs.Program.read(folder, name, crates) for name in programs.NAMES]
         self.machine, self.debian = programs.MACHINES[self.programs[0].machine]
-        self.licences = crates.licences().encode() + b"\n" + (ROOT / "actors/report/fonts/LICENSE").read_bytes()
+        self.licences = crates.licences().encode() + b"\n" + (ROOT / "actors/engines/report/fonts/LICENSE").read_bytes()
         self.pages = self.man_pages()
         self.made = {}
 

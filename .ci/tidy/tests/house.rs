@@ -67,8 +67,8 @@ struct Fence {
 
 /// The node's other crates spawn tasks through `kedge-task`, which keeps the build short.
 const SPAWN_DIRECTLY: &[&str] = &[
-    "actors/task/",
-    "actors/identity/",
+    "cluster/task/",
+    "actors/clients/identity/",
     "node/gather/",
     "cli/",
     "cluster/sim/",
@@ -77,8 +77,13 @@ const SPAWN_DIRECTLY: &[&str] = &[
 ];
 
 /// Only the assessment prepares the inputs of the matcher and the policy engine.
-const CALL_THE_ENGINES: &[&str] =
-    &["actors/assess/", "actors/matcher/", "actors/policy/", "benchmarks/", "fuzz/"];
+const CALL_THE_ENGINES: &[&str] = &[
+    "actors/engines/assess/",
+    "actors/engines/matcher/",
+    "actors/engines/policy/",
+    "benchmarks/",
+    "fuzz/",
+];
 
 #[test]
 fn libraries_stay_behind_their_seams() {
@@ -88,9 +93,9 @@ fn libraries_stay_behind_their_seams() {
             word: "bincode::",
             allowed: &[
                 "storage/src/codec.rs",
-                "actors/feeds/src/dataset/",
-                "actors/source/src/local_cache.rs",
-                "actors/source/src/isolate/wire.rs",
+                "actors/engines/feeds/src/dataset/",
+                "actors/clients/source/src/local_cache.rs",
+                "actors/clients/source/src/isolate/wire.rs",
             ],
         },
         Fence { word: "openraft::", allowed: &["cluster/src/consensus/"] },
@@ -106,9 +111,9 @@ fn libraries_stay_behind_their_seams() {
         Fence {
             word: "reqwest::",
             allowed: &[
-                "actors/egress/",
-                "actors/registry/",
-                "actors/fetch/",
+                "actors/clients/egress/",
+                "actors/clients/registry/",
+                "actors/clients/fetch/",
                 "cli/client/",
                 "node/testkit/",
             ],
@@ -180,7 +185,7 @@ fn engines_are_pure() {
         "async fn",
         "println!",
     ];
-    let folders = ENGINES.map(|engine| format!("actors/{engine}/src/"));
+    let folders = ENGINES.map(|engine| format!("actors/engines/{engine}/src/"));
     let mut broken = Vec::new();
     for source in sources() {
         if !folders.iter().any(|folder| source.name.starts_with(folder)) {
@@ -361,8 +366,8 @@ fn every_crate_takes_lints_and_versions_from_the_workspace() {
 #[test]
 fn every_cataloger_and_gate_is_in_its_table() {
     let tables = [
-        ("actors/catalogers/src", "actors/catalogers/src/lib.rs"),
-        ("actors/policy/src/gates", "actors/policy/src/gates/mod.rs"),
+        ("actors/engines/catalogers/src", "actors/engines/catalogers/src/lib.rs"),
+        ("actors/engines/policy/src/gates", "actors/engines/policy/src/gates/mod.rs"),
     ];
     let mut broken = Vec::new();
     for (folder, table) in tables {

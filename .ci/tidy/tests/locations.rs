@@ -7,7 +7,7 @@ const UNOWNED: &str = concat!("kedge", "-sec/");
 
 /// Identifiers inside SBOMs, which are never fetched, and the upgrade notes.
 const ALLOWED: [&str; 3] =
-    ["actors/sbom/", "node/tests/it/released.rs", "docs/reference/upgrade-notes.md"];
+    ["actors/engines/sbom/", "node/tests/it/released.rs", "docs/reference/upgrade-notes.md"];
 
 #[test]
 fn no_file_names_an_unowned_download_location() {

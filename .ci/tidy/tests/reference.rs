@@ -51,7 +51,8 @@ fn every_code_of_a_rejected_request_is_in_the_manual() {
             }
         }
     }
-    let registry = between(source("actors/registry/src/error.rs"), "fn code(", "\n    }").unwrap();
+    let registry =
+        between(source("actors/clients/registry/src/error.rs"), "fn code(", "\n    }").unwrap();
     codes.extend(registry.lines().filter_map(|line| between(line, "\"", "\"")));
     codes.retain(|code| is_identifier(code));
     assert!(codes.len() > 50, "the patterns no longer find the codes: {codes:?}");

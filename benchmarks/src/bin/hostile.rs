@@ -6,7 +6,7 @@
 // This is a command-line program.
 #![allow(clippy::print_stdout)]
 
-#[path = "../../../actors/source/tests/it/catalogue/cases.rs"]
+#[path = "../../../actors/clients/source/tests/it/catalogue/cases.rs"]
 mod cases;
 
 use anyhow::{Context as _, Result, bail};

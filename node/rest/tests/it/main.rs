@@ -4,7 +4,7 @@
 
 // These tests use only part of the module.
 #[allow(dead_code)]
-#[path = "../../../../actors/identity/tests/it/provider.rs"]
+#[path = "../../../../actors/clients/identity/tests/it/provider.rs"]
 mod provider;
 
 mod accounts;

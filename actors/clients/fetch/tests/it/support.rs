@@ -13,7 +13,7 @@ pub(crate) const KEV: &str =
     "www.cisa.gov/sites/default/files/feeds/known_exploited_vulnerabilities.json";
 
 pub(crate) fn testdata(name: &str) -> Vec<u8> {
-    let path = format!("{}/../feeds/testdata/{name}", env!("CARGO_MANIFEST_DIR"));
+    let path = format!("{}/../../engines/feeds/testdata/{name}", env!("CARGO_MANIFEST_DIR"));
     std::fs::read(&path).unwrap_or_else(|error| panic!("{path}: {error}"))
 }
 

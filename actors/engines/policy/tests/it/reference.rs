@@ -4,7 +4,7 @@
 use kedge_policy::gates::{GATES, Param, State};
 use kedge_policy::packs::PACKS;
 
-const PLACE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/gates.md");
+const PLACE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/reference/gates.md");
 
 fn param(param: &Param) -> String {
     let mark = if param.required { ", required" } else { "" };
