@@ -5,11 +5,14 @@
 //! generation, `fitness` checks it before activation, and `refresh` re-evaluates the images that it
 //! affects.
 
+pub(crate) mod actors;
 pub mod age;
 pub mod difference;
 pub mod driver;
 mod fitness;
+mod prefetch;
 pub mod refresh;
+mod request_sync;
 pub mod search;
 mod shared;
 pub mod statements;

@@ -15,6 +15,20 @@ pub const RESTART_WINDOW: Duration = Duration::from_secs(120);
 pub const RESTART_BACKOFF_MIN: Duration = Duration::from_millis(100);
 /// Maximum backoff before a restart.
 pub const RESTART_BACKOFF_MAX: Duration = Duration::from_secs(20);
+/// The period in which the status of an actor counts a restart as recent.
+pub const RECENT_RESTARTS_WINDOW: Duration = Duration::from_secs(3_600);
+/// How long a stopping actor waits for its children.
+pub const ACTOR_STOP_TIMEOUT: Duration = Duration::from_secs(5);
+/// Longer errors are truncated in the status of an actor. The log has the full text.
+pub const ACTOR_ERROR_BYTES_MAX: usize = 1_000;
+/// Workers of one task that have their own row in the status. A node may have thousands.
+pub const WORKERS_LISTED_MAX: usize = 50;
+/// Accounts for which a task computes at a time. More would only compete for the processors.
+pub const ACCOUNTS_AT_A_TIME: usize = 4;
+/// Subjects for which a task waits for registries at a time.
+pub const REMOTE_SUBJECTS_AT_A_TIME: usize = 64;
+/// Accounts whose verdicts are re-evaluated at a time. Each uses several threads.
+pub const RECONCILED_ACCOUNTS_AT_A_TIME: usize = 2;
 
 /// Lease timing. It is the same for the whole cluster; tests shorten it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -116,7 +130,7 @@ pub const RECONCILE_INTERVAL: Duration = Duration::from_millis(500);
 pub const RECONCILE_PAUSE_FACTOR: u32 = 9;
 /// The longest time between two scans.
 pub const RECONCILE_IDLE_MAX: Duration = Duration::from_secs(60);
-/// The pause after an account's scan failed, for example because the feed data is unreadable.
+/// The pause after an account's scan or build marks failed, for example because the feed data is unreadable.
 pub const RECONCILE_ERROR_PAUSE: Duration = Duration::from_secs(5);
 /// The first backoff for an asset that cannot be evaluated. It doubles with each failure.
 pub const RECONCILE_RETRY_MIN: Duration = Duration::from_secs(1);
@@ -245,6 +259,10 @@ pub const PREVIEWS_KEPT_MAX: usize = 8;
 
 /// How often accounts pending deletion are processed, so that they are gone within a minute.
 pub const ACCOUNTS_DELETED_INTERVAL: Duration = Duration::from_secs(20);
+/// A user who is disabled at the identity provider loses sessions and API keys within a minute.
+pub const USER_CHECK_INTERVAL: Duration = Duration::from_secs(40);
+/// How often the leader checks whether a backup or a feed sync is due. Each has its own schedule.
+pub const SCHEDULE_POLL_INTERVAL: Duration = Duration::from_secs(60);
 /// How often old rows are pruned.
 pub const PRUNE_INTERVAL: Duration = Duration::from_secs(600);
 /// Log entries per pruning run. At 1,000 rows each, this covers a day of a busy installation.
@@ -308,8 +326,6 @@ pub const RENEW_INTERVAL: Duration = Duration::from_secs(300);
 /// A token is not used this close to its expiry, because a pull can take minutes.
 pub const PASS_LEEWAY_MS: i64 = 300_000;
 
-/// Number of locks for token creation. Two registries may share a lock.
-pub const PASS_STRIPES: usize = 16;
 /// How often agents are checked for missed reports. They report once a minute.
 pub const AGENT_WATCH_INTERVAL: Duration = Duration::from_secs(30);
 /// Maximum duration of an agent rollout. If two agents run side by side for longer, they are

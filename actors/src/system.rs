@@ -26,15 +26,11 @@ use crate::runtime::cache::Cache;
 use crate::runtime::duty::{self, Duty};
 use crate::runtime::fault::Fault;
 use crate::runtime::periodic::Tasks;
-use crate::runtime::pool;
-use crate::runtime::requeue::requeue;
 use crate::runtime::shared::Shared;
-use crate::runtime::supervisor::{self, Supervisor};
-use crate::runtime::task::AbortOnDrop;
-use crate::runtime::tree::{self, Pools, Roots};
 use crate::runtime::vault::Vault;
 use crate::services::Services;
 use crate::signatures::Signatures;
+use crate::tree::Tree;
 use crate::watches::Watches;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::time::Timestamp;
@@ -43,12 +39,8 @@ use kedge_egress::{Network, NetworkError};
 use kedge_model::tokens::NodeId;
 use kedge_registry::Client;
 use kedge_state::row::StateError;
-use parking_lot::Mutex;
-use ractor::{Actor, ActorRef};
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
-use tokio::sync::{mpsc, watch};
 
 /// Why the actors failed to start.
 #[derive(Debug, thiserror::Error)]
@@ -69,12 +61,7 @@ pub enum StartError {
 
 struct Inner {
     services: Arc<Services>,
-    tasks: Tasks,
-    duty: watch::Receiver<Duty>,
-    supervisor: ActorRef<supervisor::Message>,
-    pools: Pools,
-    startup: Mutex<Vec<AbortOnDrop<()>>>,
-    fatal: tokio::sync::Mutex<mpsc::UnboundedReceiver<String>>,
+    tree: Tree,
 }
 
 /// A node's actors and services. Cheap to clone.
@@ -102,68 +89,28 @@ impl System {
                 .map_err(|(path, source)| StartError::Cache { path, source })?;
             let services = Services::new(Arc::clone(&shared), index).map_err(StartError::Feeds)?;
             let services = Arc::new(services);
-            let first = shared.handle.read(|view| duty::read(view, shared.node))?;
-            let (duty_sender, duty) = watch::channel(first);
-            let (settled_sender, settled) = watch::channel(false);
-            let tasks = Tasks::new(crate::tasks::enabled(&shared.handle), duty.clone());
-            let pools = Pools::default();
-            let roots = Roots {
-                services: Arc::clone(&services),
-                tasks: tasks.clone(),
-                duty: duty_sender,
-                settled,
-                pools: Arc::clone(&pools),
-            };
+            let duty = shared.handle.read(|view| duty::read(view, shared.node))?;
+
             shared.handle.peer_blobs().set_differences(Arc::new(GenerationDifferences));
             shared.handle.peer_blobs().set_derived(Arc::new(shared.cache.clone()));
-            let upkeep = kedge_task::spawn(begin_upkeep(shared.handle.clone(), duty.clone()));
-            let upkeep = AbortOnDrop(upkeep);
-            let (failed, fatal) = mpsc::unbounded_channel();
-            let metrics = shared.metrics.clone();
-            let children = tree::children(&roots);
-            let arguments = supervisor::Arguments { children, metrics, fatal: failed };
-            let (supervisor, _) = Supervisor::spawn(None, Supervisor, arguments).await?;
+            let tree = Tree::start(&services, duty).await?;
+
             kedge_task::spawn(crate::images::analyzer::log_isolation(shared.options.clone()));
             services.backups.clean_up();
-            // Not awaited, because a node must start even without a quorum.
-            let requeuing = kedge_task::spawn(requeue(shared, settled_sender));
-            let startup = Mutex::new(vec![AbortOnDrop(requeuing), upkeep]);
-            let fatal = tokio::sync::Mutex::new(fatal);
-            let inner = Inner { services, tasks, duty, supervisor, pools, startup, fatal };
-            Ok(Self { inner: Arc::new(inner) })
+            Ok(Self { inner: Arc::new(Inner { services, tree }) })
         })
     }
 
     /// Waits until an actor exceeds the restart limit, and returns the reason. The process must
     /// then exit.
     pub async fn fatal(&self) -> String {
-        match self.inner.fatal.lock().await.recv().await {
-            Some(reason) => reason,
-            None => std::future::pending().await,
-        }
+        self.inner.tree.fatal().await
     }
 
     /// Stops the actors. No new work is accepted, and running jobs are released after a grace
     /// period.
     pub async fn stop(&self) {
-        let timeout = crate::limits::DRAIN_GRACE + Duration::from_secs(5);
-        // The supervisor may have stopped already.
-        let _ = self.inner.supervisor.call(supervisor::Message::Stopping, Some(timeout)).await;
-        self.inner.startup.lock().clear();
-        let pools = self.inner.pools.lock().clone();
-        let drained = pools.iter().map(|(_, pool)| pool.call(pool::Message::Drain, Some(timeout)));
-        futures::future::join_all(drained).await;
-        let tree = self.inner.supervisor.get_cell();
-        tree.stop_children_and_wait(None, Some(timeout)).await;
-        let _ = tree.stop_and_wait(None, Some(timeout)).await;
-    }
-}
-
-/// Starts blob repair and scrub once the node is a member. A new node can start before it has applied
-/// its own admission.
-async fn begin_upkeep(handle: Handle, mut duty: watch::Receiver<Duty>) {
-    if duty.wait_for(Duty::is_member).await.is_ok() {
-        handle.peer_blobs().begin_upkeep(Arc::new(handle.clone()));
+        self.inner.tree.stop().await;
     }
 }
 
@@ -202,12 +149,17 @@ impl System {
     /// Returns this node's current role and state.
     #[must_use]
     pub fn duty(&self) -> Duty {
-        self.inner.duty.borrow().clone()
+        self.inner.tree.duty()
     }
 
     #[must_use]
     pub fn tasks(&self) -> &Tasks {
-        &self.inner.tasks
+        self.inner.tree.tasks()
+    }
+
+    #[must_use]
+    pub fn tree(&self) -> &Tree {
+        &self.inner.tree
     }
 
     pub fn register_metrics(&self, registry: &mut prometheus_client::registry::Registry) {

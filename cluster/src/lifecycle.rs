@@ -1,5 +1,7 @@
 //! Node shutdown, whether requested or caused by a fatal failure.
 
+use futures::FutureExt as _;
+use std::panic::AssertUnwindSafe;
 use tokio::sync::{Mutex, mpsc, watch};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
@@ -65,6 +67,23 @@ impl Lifecycle {
         });
     }
 
+    /// Spawns one of the cluster's loops. If it panics, the node fails, because a member without
+    /// that loop would look healthy.
+    pub(crate) fn spawn(
+        &self,
+        name: &'static str,
+        work: impl Future<Output = ()> + Send + 'static,
+    ) -> JoinHandle<()> {
+        let sender = self.failure.clone();
+        kedge_task::spawn(async move {
+            if AssertUnwindSafe(work).catch_unwind().await.is_err() {
+                let reason = format!("the cluster's {name} task panicked");
+                tracing::error!(reason, "fatal failure, stopping the node");
+                fail(&sender, reason);
+            }
+        })
+    }
+
     /// Waits for a fatal failure and returns its reason.
     pub(crate) async fn failure(&self) -> String {
         let mut failure = self.failure.subscribe();
@@ -100,5 +119,19 @@ impl Stop {
 
     pub(crate) fn is_requested(&self) -> bool {
         *self.0.borrow()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_panic_in_a_loop_fails_the_node() {
+        let lifecycle = Lifecycle::new([0; 16]);
+
+        lifecycle.spawn("pulse", async { panic!("on purpose") }).await.unwrap();
+
+        assert_eq!(lifecycle.failure().await, "the cluster's pulse task panicked");
     }
 }

@@ -158,18 +158,18 @@ async fn begin(
     inner.storage.blobs.keep_reserve(move || holds.has(Hold::DiskLow));
     lifecycle.fail_with(consensus.failure());
     let log = Arc::downgrade(&inner.storage.log);
-    kedge_task::spawn(Arc::clone(&inner.disk).watch(log, lifecycle.stopped()));
+    lifecycle.spawn("disk", Arc::clone(&inner.disk).watch(log, lifecycle.stopped()));
     let compaction = Compaction {
         every_entries: options.snapshot_every_entries,
         every_bytes: options.snapshot_every_bytes,
         segment_bytes: options.log_segment_bytes,
     };
     let compaction = compaction.run(Arc::clone(consensus), lifecycle.stopped());
-    let mut tasks = vec![kedge_task::spawn(compaction)];
+    let mut tasks = vec![lifecycle.spawn("compaction", compaction)];
     inner.refresh_roster();
     if let Some(peered) = &inner.peered {
         inner.open_peer_port(peered)?;
-        tasks.push(kedge_task::spawn(certificates::run(Arc::clone(inner))));
+        tasks.push(lifecycle.spawn("certificates", certificates::run(Arc::clone(inner))));
     }
     if matches!(options.peering, Peering::Alone) {
         // Without peers, no task sets the blob membership, and the engine may not report this node
@@ -177,11 +177,10 @@ async fn begin(
         let own = vec![inner.identity.node];
         inner.peer_blobs.set_members(Members { keepers: own.clone(), voters: own });
     } else {
-        tasks.push(kedge_task::spawn(pulse::run(Arc::clone(inner))));
-        tasks.push(kedge_task::spawn(reconcile::run(Arc::clone(inner))));
-        tasks.push(kedge_task::spawn(stall::run(Arc::clone(inner))));
+        tasks.push(lifecycle.spawn("pulse", pulse::run(Arc::clone(inner))));
+        tasks.push(lifecycle.spawn("reconcile", reconcile::run(Arc::clone(inner))));
+        tasks.push(lifecycle.spawn("stall", stall::run(Arc::clone(inner))));
     }
-    inner.peer_blobs.begin_packing();
     *lifecycle.running.lock().await = Some(Running { released, tasks });
     Ok(())
 }

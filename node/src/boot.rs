@@ -11,8 +11,10 @@ use crate::rejoining;
 use crate::serve::{self, Frontends, Listener, StartupServer};
 use crate::tls;
 use anyhow::{Context, Result, bail};
+use kedge_actors::runtime::periodic::Task;
 use kedge_actors::runtime::vault::Vault;
 use kedge_actors::system::{Parts, System};
+use kedge_actors::tree::Group;
 use kedge_app::access::bootstrap;
 use kedge_app::access::passwords::check_password;
 use kedge_app::system::probes;
@@ -85,7 +87,7 @@ impl Node {
         config.work.install_proxy().map_err(anyhow::Error::msg)?;
         // Bind before opening the store, so that a port conflict is reported before time is spent
         // on recovering the store.
-        let listener = listen(config).await?;
+        let (listener, reload_certificate) = listen(config).await?;
         let address = listener.port.local_addr()?;
         let starting = Starting::default();
         let early = StartupServer::begin(listener, starting.clone());
@@ -103,7 +105,12 @@ impl Node {
             // Report the original error.
             let _ = handle.shutdown().await;
         }
-        started
+
+        let node = started?;
+        if let Some(task) = reload_certificate {
+            node.system.tree().add(Group::Maintenance, task);
+        }
+        Ok(node)
     }
 
     /// Returns the bound API address, including the actual port if port 0 was configured.
@@ -184,6 +191,7 @@ impl Node {
             tracing::warn!("connections are still open, closing them");
             self.server.abort();
         }
+        kedge_app::flush(&self.app).await;
         self.system.stop().await;
         self.remembering.abort();
         // Wait for the task to end, so that it no longer holds the data directory.
@@ -192,19 +200,22 @@ impl Node {
     }
 }
 
-async fn listen(config: &Config) -> Result<Listener> {
+/// Also returns the task that reloads the certificate, if it comes from files.
+async fn listen(config: &Config) -> Result<(Listener, Option<Task>)> {
     let own = config.tls.self_signed.then(|| SelfSignedCertificate::open(config)).transpose()?;
-    let tls = match &own {
-        Some(own) => Some(tls::acceptor_of(&config.tls, &own.files, &config.app.api_certificate)?),
+    let served = &config.app.api_certificate;
+    let (tls, reload) = match &own {
+        Some(own) => (Some(tls::acceptor_of(&config.tls, &own.files, served)?), None),
         None if config.tls.is_on() => {
-            Some(tls::acceptor(&config.tls, &config.app.api_certificate)?)
+            let (acceptor, reload) = tls::acceptor(&config.tls, served)?;
+            (Some(acceptor), Some(reload))
         }
-        None => None,
+        None => (None, None),
     };
     let port = TcpListener::bind(config.listen_address()?).await.with_context(|| {
         format!("cannot listen on {} (use --listen to choose another address)", config.listen)
     })?;
-    Ok(Listener { port, tls, own })
+    Ok((Listener { port, tls, own }, reload))
 }
 
 /// Installs the process-wide TLS provider.

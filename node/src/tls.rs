@@ -2,8 +2,9 @@
 //! needs no restart and breaks no connections.
 
 use anyhow::{Context as _, Result, bail};
+use kedge_actors::runtime::periodic::{RunsOn, Schedule, Task, Work};
 use kedge_app::system::warnings::ServedCertificate;
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 use rustls::ServerConfig;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject as _;
@@ -12,9 +13,8 @@ use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
-use tokio::time::MissedTickBehavior;
 use tokio_rustls::TlsAcceptor;
 use x509_parser::certificate::X509Certificate;
 use x509_parser::prelude::FromDer as _;
@@ -164,15 +164,32 @@ impl ResolvesServerCert for CurrentCertificate {
     }
 }
 
-/// Returns an acceptor that uses the configured files and reloads them when they change.
-pub(crate) fn acceptor(config: &TlsConfig, served: &ServedCertificate) -> Result<TlsAcceptor> {
+/// Returns an acceptor that uses the configured files, and the task that reloads them.
+pub(crate) fn acceptor(
+    config: &TlsConfig,
+    served: &ServedCertificate,
+) -> Result<(TlsAcceptor, Task)> {
     let files = Files::read(config)?;
     let loaded = load(config, &files)?;
     warn_of_expiry(config, loaded.not_after);
     let in_force = Arc::new(CurrentCertificate::new(loaded, served));
     let acceptor = serve_with(&in_force)?;
-    kedge_task::spawn(watch_files(config.clone(), files, Arc::downgrade(&in_force)));
-    Ok(acceptor)
+
+    let context = Arc::new((config.clone(), Mutex::new(files), in_force));
+    let task = Task {
+        name: "reload_certificate",
+        schedule: Schedule::NowAndEvery(POLL_INTERVAL),
+        runs_on: RunsOn::AllNodes,
+        failure: "failed to reload the certificate",
+        work: Work::single(&context, |context| {
+            Box::pin(async {
+                let (config, known, in_force) = &**context;
+                reload_if_changed(config, &mut known.lock(), in_force);
+                Ok(0)
+            })
+        }),
+    };
+    Ok((acceptor, task))
 }
 
 /// Returns an acceptor with a fixed certificate.
@@ -193,17 +210,6 @@ fn serve_with(in_force: &Arc<CurrentCertificate>) -> Result<TlsAcceptor> {
         .with_cert_resolver(Arc::clone(in_force) as _);
     server.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
     Ok(TlsAcceptor::from(Arc::new(server)))
-}
-
-/// Polls the files for as long as the acceptor exists.
-async fn watch_files(config: TlsConfig, mut known: Files, in_force: Weak<CurrentCertificate>) {
-    let mut ticks = tokio::time::interval(POLL_INTERVAL);
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    loop {
-        ticks.tick().await;
-        let Some(in_force) = in_force.upgrade() else { return };
-        reload_if_changed(&config, &mut known, &in_force);
-    }
 }
 
 /// Loads changed files. Invalid files are ignored, because they may be partially written and the

@@ -19,14 +19,13 @@ use crate::runtime::fault::Fault;
 use crate::runtime::shared::Shared;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::time::Timestamp;
-use kedge_model::account::AccountState;
 use kedge_model::archive::{ArchivedImage, Change, LEVEL, Rule, Terms, Transition};
 use kedge_model::command::{Command, entities};
 use kedge_model::image::{Image, ImageTag};
 use kedge_model::limits::{ARCHIVE_IMAGES_MAX, PAGE_ROWS_MAX};
 use kedge_model::tokens::AccountName;
 use kedge_state::row::StateError;
-use kedge_state::{account, archive, image, tag, version};
+use kedge_state::{archive, image, tag, version};
 use kedge_storage::blobs::BlobDigest;
 use kedge_storage::kv::View;
 use plan::{Candidate, plan};
@@ -113,30 +112,18 @@ impl Archives {
         }
     }
 
-    /// Applies the archive rules and lifecycle policies to all enabled accounts. Returns the number
-    /// of images archived or deleted.
-    pub async fn round(&self) -> Result<u64, Fault> {
-        let (level, accounts) = self
-            .shared
-            .handle
-            .read(|view| Ok::<_, StateError>((version::level(view)?, account::list(view)?)))?;
-        if level < LEVEL {
+    /// Applies the archive rules and lifecycle policies to an account. Returns the number of images
+    /// archived or deleted.
+    pub async fn round(&self, account: &AccountName) -> Result<u64, Fault> {
+        if self.shared.handle.read(version::level)? < LEVEL {
             return Ok(0);
         }
-        let conditions = self.conditions()?;
-        let (mut count, mut failed) = (0, Ok(()));
-        for account in accounts.iter().filter(|it| it.state == AccountState::Enabled) {
-            let moved = self.apply_rules(&account.name).await;
-            let expired = self.expire(&account.name, &conditions).await;
-            for result in [moved, expired, self.apply_retention(&account.name).await] {
-                match result {
-                    Ok(moved) => count += moved,
-                    // Continue with the remaining accounts.
-                    Err(fault) => failed = Err(fault),
-                }
-            }
-        }
-        failed.map(|()| count)
+
+        // A failed step must not stop the others.
+        let moved = self.apply_rules(account).await;
+        let expired = self.expire(account, &self.conditions()?).await;
+        let pruned = self.apply_retention(account).await;
+        Ok(moved? + expired? + pruned?)
     }
 
     async fn apply_rules(&self, account: &AccountName) -> Result<u64, Fault> {

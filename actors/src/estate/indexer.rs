@@ -81,7 +81,7 @@ impl PendingChanges {
 
 /// Drains events as they arrive, because the channel holds only about a thousand and queries are
 /// rare.
-pub(super) async fn listen(indexer: Arc<Indexer>) {
+pub(super) async fn listen(indexer: &Indexer) {
     let mut alarm = indexer.shared.handle.events();
     while !matches!(alarm.recv().await, Err(RecvError::Closed)) {
         // If the lock is held, its holder drains the events.

@@ -47,10 +47,10 @@ use crate::checks::matcher::Matcher;
 use crate::checks::{active_exceptions, annotations, corrections, exceptions};
 use crate::images::results::Results;
 use crate::limits::INDEX_WAIT_TIMEOUT;
+use crate::runtime::cost::TotalCost;
 use crate::runtime::fault::Fault;
 use crate::runtime::shared::{Shared, blocking};
 use crate::runtime::steady_clock::SteadyClock;
-use crate::runtime::task::AbortOnDrop;
 use indexer::Indexer;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::finding::Finding;
@@ -140,9 +140,8 @@ pub struct Estate {
     indexer: Arc<Indexer>,
     caches: finding_list::Caches,
     current: summary::CurrentAssets,
-    build_progress: tokio::sync::Mutex<builds::Progress>,
+    marking_cost: TotalCost,
     clock: parking_lot::Mutex<SteadyClock>,
-    _listener: AbortOnDrop<()>,
 }
 
 /// Opens the index in the cache directory.
@@ -160,7 +159,6 @@ pub(crate) fn open(cache: &Path) -> Result<Index, (PathBuf, std::io::Error)> {
 }
 
 impl Estate {
-    /// Must be called within the Tokio runtime.
     #[must_use]
     pub(crate) fn new(
         shared: Arc<Shared>,
@@ -169,7 +167,6 @@ impl Estate {
         index: Index,
     ) -> Self {
         let indexer = Arc::new(Indexer::new(shared, Arc::clone(&results), index));
-        let _listener = AbortOnDrop(kedge_task::spawn(indexer::listen(Arc::clone(&indexer))));
         let (caches, current, clock) = Default::default();
         Self {
             results,
@@ -177,10 +174,15 @@ impl Estate {
             indexer,
             caches,
             current,
-            build_progress: tokio::sync::Mutex::default(),
+            marking_cost: TotalCost::default(),
             clock,
-            _listener,
         }
+    }
+
+    /// Collects the state changes that the index and the findings depend on, until the node stops.
+    pub(crate) async fn follow_changes(&self) -> Result<u64, Fault> {
+        indexer::listen(&self.indexer).await;
+        Ok(0)
     }
 
     /// Indexes new images and writes the index to disk. Returns the number of images added.

@@ -87,11 +87,14 @@ impl Estate {
         self.current.lock().insert(account.clone(), filter);
     }
 
-    /// Returns the filters that were set for `accounts`, and drops those of other accounts.
-    pub(crate) fn current_assets(&self, accounts: &[Account]) -> HashMap<AccountName, AssetFilter> {
-        let mut current = self.current.lock();
-        current.retain(|name, _| accounts.iter().any(|it| it.name == *name));
-        current.clone()
+    /// Returns the filter that was set for an account.
+    pub(crate) fn current_assets(&self, account: &AccountName) -> AssetFilter {
+        self.current.lock().get(account).cloned().unwrap_or_default()
+    }
+
+    /// Drops the filters of other accounts than `accounts`.
+    pub(crate) fn retain_current_assets(&self, accounts: &[Account]) {
+        self.current.lock().retain(|name, _| accounts.iter().any(|it| it.name == *name));
     }
 
     /// Examines new assets, or all assets after a new generation, so that queries need not wait.

@@ -69,14 +69,18 @@ impl Identities {
             }
             Ok::<_, StateError>((state::list(view)?, of))
         })?;
+
+        // A provider that is slow or misconfigured must not keep the users of another signed in.
         let mut count = 0;
+        let mut checks = Vec::new();
         for (name, watches) in watches {
             let Some(provider) = providers.iter().find(|provider| provider.name == name) else {
                 continue;
             };
             count += watches.len() as u64;
-            self.check_users_of(provider, watches).await?;
+            checks.push(self.check_users_of(provider, watches).boxed());
         }
+        join_all(checks).await.into_iter().collect::<Result<(), Fault>>()?;
         Ok(count)
     }
 

@@ -5,6 +5,7 @@
 //! would set the image to `not_analyzed` while the job waits, and to `analysis_failed` if the
 //! registry no longer exists. See `docs/decisions/027-reanalysis.md`.
 
+use crate::accounts;
 use crate::archives::RunningImages;
 use crate::archives::running::containers;
 use crate::images::analyzer::Analyzer;
@@ -19,14 +20,13 @@ use crate::runtime::shared::{Shared, blocking};
 use kedge_artifact::digest::Digest;
 use kedge_artifact::reference::Reference;
 use kedge_artifact::time::Timestamp;
-use kedge_model::account::AccountState;
 use kedge_model::command::{AddImage, Command, Response, entities};
 use kedge_model::image::{AnalysisResult, AnalysisState, Image, ImageTag, Tag};
 use kedge_model::import::{self, ImageImport};
 use kedge_model::tokens::AccountName;
 use kedge_registry::Budget;
 use kedge_state::row::StateError;
-use kedge_state::{account, inventory, node, tag};
+use kedge_state::{inventory, node, tag};
 use kedge_storage::kv::View;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeSet, HashSet};
@@ -177,27 +177,35 @@ impl Reanalysis {
 
     async fn candidates(&self) -> Result<Vec<Candidate>, Fault> {
         let mut all = Vec::new();
-        let since = self.shared.now().plus_ms(-INVENTORY_CURRENT_MS);
-        for account in self.shared.handle.read(account::list)? {
-            if account.state != AccountState::Enabled {
-                continue;
+        for account in accounts::enabled(&self.shared.handle)? {
+            // An unreadable document in one account must not stop the others.
+            match self.candidates_in(account.clone()).await {
+                Ok(candidates) => all.extend(candidates),
+                Err(error) => tracing::warn!(%account, %error, "failed to list outdated images"),
             }
-            let (shared, name) = (Arc::clone(&self.shared), account.name.clone());
-            let images = blocking(move || Ok(outdated_images(&shared, &name))).await??;
-            if images.is_empty() {
-                continue;
-            }
-            let containers = containers(&self.shared, &account.name, since).await?;
-            let shared = Arc::clone(&self.shared);
-            let choose = move || {
-                let read = |view: &dyn View| RunningImages::read(view, &account.name, &containers);
-                let running = shared.handle.read(read)?;
-                shared.handle.read(|view| candidates_of(view, &images, &running))
-            };
-            all.extend(blocking(move || Ok(choose())).await??);
         }
         all.sort_unstable();
         Ok(all)
+    }
+
+    async fn candidates_in(&self, account: AccountName) -> Result<Vec<Candidate>, Fault> {
+        let shared = Arc::clone(&self.shared);
+        let owner = account.clone();
+        let images = blocking(move || Ok(outdated_images(&shared, &owner))).await??;
+        if images.is_empty() {
+            return Ok(Vec::new());
+        }
+
+        let since = self.shared.now().plus_ms(-INVENTORY_CURRENT_MS);
+        let containers = containers(&self.shared, &account, since).await?;
+
+        let shared = Arc::clone(&self.shared);
+        let choose = move || {
+            let running =
+                shared.handle.read(|view| RunningImages::read(view, &account, &containers))?;
+            shared.handle.read(|view| candidates_of(view, &images, &running))
+        };
+        Ok(blocking(move || Ok(choose())).await??)
     }
 
     /// Returns false if the image was skipped.

@@ -14,9 +14,9 @@ mod scan;
 use crate::checks::evaluator::Evaluator;
 use crate::checks::verdicts::NewVerdict;
 use crate::limits::{
-    RECONCILE_ERROR_PAUSE, RECONCILE_IDLE_MAX, RECONCILE_PAUSE_FACTOR, REEVALUATED_AT_A_TIME,
-    REFRESHED_AT_A_TIME,
+    RECONCILE_IDLE_MAX, RECONCILE_PAUSE_FACTOR, REEVALUATED_AT_A_TIME, REFRESHED_AT_A_TIME,
 };
+use crate::runtime::cost::{Cost, TotalCost};
 use crate::runtime::fault::Fault;
 use crate::runtime::shared::blocking;
 use crate::runtime::{duty, pinned};
@@ -27,33 +27,33 @@ use freshness::AccountInputs;
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use kedge_artifact::time::Timestamp;
-use kedge_model::account::AccountState;
 use kedge_model::alert;
 use kedge_model::asset::AssetRow;
 use kedge_model::job::{JobKind, Task};
 use kedge_model::limits::ALERTS_SETTLED_MAX;
 use kedge_model::tokens::AccountName;
 use kedge_model::verdict::{self, Inputs, VerdictStatus};
+use kedge_state::job;
 use kedge_state::verdict::status;
-use kedge_state::{account, job};
 use kedge_storage::keyspaces::Keyspace;
 use kedge_storage::kv::View;
 use scan::OutdatedAsset;
-use std::collections::{BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeSet, HashSet};
 use std::ops::Range;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
-use tokio::sync::Mutex;
 use tokio::time::Instant;
 
-/// A node's state between passes. Losing it costs only time.
 #[derive(Default)]
-pub(crate) struct Reconciler(Mutex<HashMap<AccountName, Progress>>);
+pub(crate) struct Reconciler {
+    scan_cost: TotalCost,
+}
 
+/// An account's state between turns. Losing it costs only time.
 #[derive(Default)]
-struct Progress {
+pub(crate) struct Progress {
     /// Set while all verdicts are known to be current.
     idle: Option<Idle>,
     /// The last applied entry before the last scan that found nothing outdated.
@@ -61,6 +61,7 @@ struct Progress {
     paused_until: Option<Instant>,
     /// The durations of the last two complete scans. One may include the end of a table's rebuild.
     scan_times: [Duration; 2],
+    cost: Cost,
     attempts: Attempts,
     /// The cluster version during these attempts.
     level: u32,
@@ -101,46 +102,29 @@ enum Evaluated {
 }
 
 impl Reconciler {
-    /// Returns the number of evaluated assets. Accounts take turns, so that none waits for the
-    /// backlog of another.
-    pub(crate) async fn run(&self, services: &Services) -> Result<u64, Fault> {
+    /// Takes one turn for an account, if it is due. Returns the number of evaluated assets.
+    pub(crate) async fn run(
+        &self,
+        services: &Services,
+        account: &AccountName,
+        progress: &mut Progress,
+    ) -> Result<u64, Fault> {
         let shared = &services.shared;
-        let mut accounts = self.0.lock().await;
-        let mut count = 0;
-        let mut failure = None;
-
-        loop {
-            let mut names = shared.handle.read(account::list)?;
-            names.retain(|account| account.state == AccountState::Enabled);
-            accounts.retain(|name, _| names.iter().any(|account| account.name == *name));
-
-            // Any write can outdate any account, so the pause depends on the cost of all scans.
-            let scan_time: Duration = accounts.values().map(Progress::scan_time).sum();
-            let pause = (scan_time * RECONCILE_PAUSE_FACTOR).min(RECONCILE_IDLE_MAX);
-
-            let before = count;
-            for account in names.into_iter().map(|account| account.name) {
-                let progress = accounts.entry(account.clone()).or_default();
-                let log_index = shared.handle.state_digest().map(|(index, _)| index);
-                if !progress.is_due(log_index, shared.now()) {
-                    continue;
-                }
-
-                match take_turn(services, &account, log_index, progress).await {
-                    Ok(0) => progress.paused_until = Some(Instant::now() + pause),
-                    Ok(evaluated) => count += evaluated,
-                    Err(fault) => {
-                        progress.paused_until = Some(Instant::now() + RECONCILE_ERROR_PAUSE);
-                        let message = format!("account {account}: {fault}");
-                        failure = Some(Fault { message, ..fault });
-                    }
-                }
-            }
-
-            if count == before {
-                return failure.map_or(Ok(count), Err);
-            }
+        let log_index = shared.handle.state_digest().map(|(index, _)| index);
+        if !progress.is_due(log_index, shared.now()) {
+            return Ok(0);
         }
+
+        // The pause depends on earlier scans only, so that one slow scan does not lengthen it.
+        let scan_time = progress.scan_time();
+        let total_cost = progress.cost.update(&self.scan_cost, scan_time);
+        let pause = (total_cost * RECONCILE_PAUSE_FACTOR).min(RECONCILE_IDLE_MAX);
+
+        let count = take_turn(services, account, log_index, progress).await?;
+        if count == 0 {
+            progress.paused_until = Some(Instant::now() + pause);
+        }
+        Ok(count)
     }
 }
 

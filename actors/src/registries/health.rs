@@ -1,5 +1,6 @@
 //! The results of the latest checks of stored registry credentials.
 
+use crate::metrics::Metrics;
 use crate::runtime::fault::Fault;
 use crate::runtime::shared::Shared;
 use kedge_artifact::time::Timestamp;
@@ -10,7 +11,7 @@ use kedge_model::registry::Registry;
 use kedge_state::row::StateError;
 use kedge_state::{account, registry, version};
 use parking_lot::Mutex;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 
 /// The latest check of one registry's credentials.
@@ -42,19 +43,29 @@ impl RegistryHealth {
         self.0.lock().insert((entry.account.0.clone(), entry.registry.clone()), check);
     }
 
-    pub(crate) fn replace(&self, checks: Checks) {
-        *self.0.lock() = checks;
+    /// Forgets the checks of other registries than `entries`.
+    pub(crate) fn retain(&self, entries: &[Registry]) {
+        let current: HashSet<(&str, &str)> = entries
+            .iter()
+            .map(|entry| (entry.account.0.as_str(), entry.registry.as_str()))
+            .collect();
+        self.0.lock().retain(|(account, registry), _| current.contains(&(account, registry)));
+    }
+
+    /// Sets the numbers of registries that are up and down.
+    pub(crate) fn publish(&self, metrics: &Metrics) {
+        let checks = self.0.lock();
+        let up_count = checks.values().filter(|check| check.plain_http.is_ok()).count();
+        metrics.registries(up_count, checks.len() - up_count);
     }
 }
 
-/// Returns every stored registry with its account's key.
-pub(crate) fn entries(shared: &Shared) -> Result<Vec<(Registry, Vec<u8>)>, StateError> {
+/// Returns every stored registry.
+pub(crate) fn entries(shared: &Shared) -> Result<Vec<Registry>, StateError> {
     shared.handle.read(|view| {
         let mut entries = Vec::new();
         for account in account::list(view)? {
-            for entry in registry::list(view, &account.name)? {
-                entries.push((entry, account.data_key.clone()));
-            }
+            entries.extend(registry::list(view, &account.name)?);
         }
         Ok(entries)
     })

@@ -1,7 +1,9 @@
 //! The registry service. `credentials` selects and decrypts an account's credentials, `lookup`
 //! resolves image references, and `health` records whether stored credentials work. For cloud
 //! registries, `passes` exchanges the credentials for a short-lived token, called a *pass*.
+//! `upkeep` repeats both for each stored registry.
 
+pub(crate) mod actors;
 pub mod credentials;
 mod diagnose;
 mod digests;
@@ -10,6 +12,7 @@ pub mod lookup;
 pub mod options;
 pub mod passes;
 pub mod scans;
+mod upkeep;
 
 pub use kedge_registry::login::TemporaryCredentials;
 pub use kedge_registry::{Budget, Proxy, Step, StepResult};

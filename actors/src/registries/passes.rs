@@ -1,8 +1,9 @@
 //! Short-lived registry tokens (*passes*). Each is obtained once for the cluster, stored encrypted
 //! in the state, and renewed long before it expires.
 
-use crate::limits::{PASS_LEEWAY_MS, PASS_STRIPES};
+use crate::limits::PASS_LEEWAY_MS;
 use crate::registries::credentials::{CredentialError, StoredRegistry};
+use crate::runtime::keyed::KeyedSemaphore;
 use crate::runtime::shared::Shared;
 use crate::runtime::vault::pass_place;
 use kedge_artifact::time::Timestamp;
@@ -13,12 +14,12 @@ use kedge_registry::login::{self, Kind, LoginRequest};
 use kedge_registry::{Credential, Endpoint, Password};
 use kedge_state::row::StateError;
 use kedge_state::{account, clock};
-use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
-use tokio::sync::Mutex;
+use std::sync::LazyLock;
 
 /// Serializes token requests per registry within this process, so that waiting callers reuse the
 /// new token.
-static MAKING: [Mutex<()>; PASS_STRIPES] = [const { Mutex::const_new(()) }; PASS_STRIPES];
+static MAKING: LazyLock<KeyedSemaphore<(String, String)>> =
+    LazyLock::new(|| KeyedSemaphore::new(1));
 
 /// Converts a registry kind to the client's type.
 #[must_use]
@@ -136,9 +137,7 @@ pub(crate) async fn for_stored(
     if let Some(credential) = known(stored.pass.as_ref())?.filter(|_| !is_renewal) {
         return Ok(Some(credential));
     }
-    let hasher = BuildHasherDefault::<DefaultHasher>::default();
-    let stripe = hasher.hash_one((&entry.account.0, &entry.registry)) as usize % PASS_STRIPES;
-    let _alone = MAKING[stripe].lock().await;
+    let _alone = MAKING.acquire((entry.account.0.clone(), entry.registry.clone())).await;
     let newer = shared.handle.read(|view| kedge_state::reach::pass(view, entry))?;
     if newer.as_ref().map(|pass| pass.made_at) != stored.pass.as_ref().map(|pass| pass.made_at)
         && let Some(credential) = known(newer.as_ref())?

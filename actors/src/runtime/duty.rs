@@ -3,7 +3,9 @@
 
 use crate::limits::DUTY_INTERVAL;
 use crate::runtime::shared::Shared;
-use crate::runtime::task::{AbortOnDrop, every};
+use crate::runtime::status::{ActorKind, REQUESTED_PANIC};
+use crate::runtime::supervisor::Supervised;
+use crate::runtime::task::{AbortOnDrop, every, spawn_linked};
 use kedge_model::cluster::{NodeRole, NodeState};
 use kedge_model::event::Event;
 use kedge_model::job::JobKind;
@@ -101,8 +103,10 @@ pub enum Message {
     Tick,
     /// The node rows changed, or the previous run's jobs were identified.
     Changed,
+    Panic,
 }
 
+#[derive(Clone)]
 pub struct Arguments {
     pub shared: Arc<Shared>,
     pub duty: watch::Sender<Duty>,
@@ -121,6 +125,11 @@ pub struct State {
 /// The actor that keeps the duty up to date.
 pub struct DutyMonitor;
 
+impl Supervised for DutyMonitor {
+    const KIND: ActorKind = ActorKind::Monitor;
+    const PANIC: Message = Message::Panic;
+}
+
 impl Actor for DutyMonitor {
     type Msg = Message;
     type State = State;
@@ -134,8 +143,8 @@ impl Actor for DutyMonitor {
         let Arguments { shared, duty, settled } = arguments;
         let actor = myself.clone();
         let timer = every(DUTY_INTERVAL, move || actor.cast(Message::Tick).is_ok());
-        let on_rows = kedge_task::spawn(on_changes(Arc::clone(&shared), myself.clone()));
-        let on_settled = kedge_task::spawn(on_settled(settled.clone(), myself));
+        let on_rows = spawn_linked(&myself, on_changes(Arc::clone(&shared), myself.clone()));
+        let on_settled = spawn_linked(&myself, on_settled(settled.clone(), myself.clone()));
         let listeners = [on_rows, on_settled].map(AbortOnDrop);
         let mut state = State { shared, duty, settled, timer, _listeners: listeners };
         refresh(&mut state)?;
@@ -150,6 +159,7 @@ impl Actor for DutyMonitor {
     ) -> Result<(), ActorProcessingErr> {
         match message {
             Message::Tick | Message::Changed => refresh(state)?,
+            Message::Panic => panic!("{REQUESTED_PANIC}"),
         }
         Ok(())
     }

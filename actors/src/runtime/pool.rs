@@ -16,7 +16,9 @@ use crate::limits::{
 };
 use crate::runtime::duty::Duty;
 use crate::runtime::shared::Shared;
-use crate::runtime::task::{AbortOnDrop, Backoff, jittered};
+use crate::runtime::status::{ActorKind, REQUESTED_PANIC};
+use crate::runtime::supervisor::{ChildSpec, Supervised};
+use crate::runtime::task::{AbortOnDrop, Backoff, jittered, spawn_linked};
 use acquire::{Answer, WaitingJob, request_lease};
 use hold::Grant;
 use kedge_model::command::Command;
@@ -84,6 +86,7 @@ pub enum Message {
     DrainNow,
     /// Reply with the pool's load, after all earlier messages are handled.
     Report(RpcReplyPort<Report>),
+    Panic,
 }
 
 /// A pool's current load.
@@ -148,6 +151,30 @@ impl<W> Default for Pool<W> {
     }
 }
 
+/// Returns a pool for a supervisor to start.
+pub(crate) fn spec<W: Work>(
+    name: &'static str,
+    shared: &Arc<Shared>,
+    duty: &watch::Receiver<Duty>,
+    work: Arc<W>,
+    permits: usize,
+) -> ChildSpec {
+    let shared = Arc::clone(shared);
+    let duty = duty.clone();
+    ChildSpec::new(name, move || {
+        let shared = Arc::clone(&shared);
+        (
+            Pool::<W>::new(),
+            Arguments { shared, work: Arc::clone(&work), permits, duty: duty.clone() },
+        )
+    })
+}
+
+impl<W: Work> Supervised for Pool<W> {
+    const KIND: ActorKind = ActorKind::Pool;
+    const PANIC: Message = Message::Panic;
+}
+
 impl<W: Work> Actor for Pool<W> {
     type Msg = Message;
     type State = State<W>;
@@ -159,8 +186,8 @@ impl<W: Work> Actor for Pool<W> {
         arguments: Arguments<W>,
     ) -> Result<State<W>, ActorProcessingErr> {
         let Arguments { shared, work, permits, duty } = arguments;
-        let on_events = kedge_task::spawn(on_events::<W>(Arc::clone(&shared), myself.clone()));
-        let on_duty = kedge_task::spawn(on_duty(duty.clone(), myself.clone()));
+        let on_events = spawn_linked(&myself, on_events::<W>(Arc::clone(&shared), myself.clone()));
+        let on_duty = spawn_linked(&myself, on_duty(duty.clone(), myself.clone()));
         // The listeners hold the node's resources, so they must end with the state, however the
         // actor ends.
         let listeners = [on_events, on_duty].map(AbortOnDrop);
@@ -227,6 +254,7 @@ impl<W: Work> Actor for Pool<W> {
                 // The caller may have stopped waiting.
                 let _ = reply.send(Report { permits, running, is_asking: state.asking.is_some() });
             }
+            Message::Panic => panic!("{REQUESTED_PANIC}"),
         }
         pull(&myself, state);
         Ok(())
@@ -333,7 +361,7 @@ fn pull<W: Work>(myself: &ActorRef<Message>, state: &mut State<W>) {
         return;
     }
     let (shared, pool) = (Arc::clone(&state.shared), myself.clone());
-    state.asking = Some(AbortOnDrop(kedge_task::spawn(async move {
+    state.asking = Some(AbortOnDrop(spawn_linked(myself, async move {
         let answer = request_lease(&shared, found).await;
         // If the pool has stopped, a lease that was just granted expires.
         let _ = pool.send_message(Message::Answered(Answered(answer)));
@@ -417,7 +445,7 @@ fn begin<W: Work>(myself: &ActorRef<Message>, state: &mut State<W>, grant: Grant
     let shared = Arc::clone(&state.shared);
     let work = Arc::clone(&state.work);
     let pool = myself.clone();
-    kedge_task::spawn(async move {
+    spawn_linked(myself, async move {
         let failed = hold::hold(&shared, work, grant, stopped).await;
         // The pool may have stopped.
         let _ = pool.send_message(Message::Ended(id, epoch, failed));

@@ -1,63 +1,146 @@
 //! The supervisor, which restarts its children with exponential backoff.
 //!
-//! A child that stops unexpectedly is restarted after a delay that doubles with each restart in the
-//! window. If it keeps stopping, the supervisor reports a fatal error, and the node stops with that
-//! reason.
+//! A child that stops unexpectedly is restarted alone, after a delay that doubles with each restart
+//! in the window. If a child that the node needs keeps stopping, the supervisor reports a fatal
+//! error, and the node stops with that reason. A periodic task is restarted for as long as it fails.
 
-use crate::limits::{RESTART_BACKOFF_MAX, RESTART_BACKOFF_MIN, RESTART_WINDOW, RESTARTS_MAX};
-use crate::metrics::Metrics;
-use crate::runtime::task::backoff;
-use futures::future::BoxFuture;
-use ractor::{
-    Actor, ActorCell, ActorProcessingErr, ActorRef, RpcReplyPort, SpawnErr, SupervisionEvent,
+use crate::limits::{
+    ACTOR_STOP_TIMEOUT, RESTART_BACKOFF_MAX, RESTART_BACKOFF_MIN, RESTART_WINDOW, RESTARTS_MAX,
 };
-use std::collections::VecDeque;
+use crate::metrics::Metrics;
+use crate::runtime::periodic::RunsOn;
+use crate::runtime::status::{ActorKind, Instance, REQUESTED_PANIC, Record};
+use crate::runtime::task::{AbortOnDrop, backoff, spawn_linked};
+use futures::future::{BoxFuture, join_all};
+use ractor::{Actor, ActorCell, ActorId, ActorProcessingErr, ActorRef, SpawnErr, SupervisionEvent};
 use std::sync::Arc;
-use tokio::sync::mpsc;
-use tokio::time::Instant;
+use std::sync::atomic::{AtomicBool, Ordering};
+use tokio::sync::{mpsc, watch};
 
-/// Starts a child linked to the given supervisor cell.
-pub type Start =
-    Arc<dyn Fn(ActorCell) -> BoxFuture<'static, Result<ActorCell, SpawnErr>> + Send + Sync>;
+/// An actor that a supervisor can start.
+pub(crate) trait Supervised: Actor {
+    const KIND: ActorKind;
+    /// The message that makes the actor panic, for tests.
+    const PANIC: Self::Msg;
+}
 
-/// One child of the tree.
+type Start = dyn Fn(ActorCell) -> BoxFuture<'static, Result<Instance, SpawnErr>> + Send + Sync;
+
+/// Describes how to start one child.
 #[derive(Clone)]
-pub struct ChildSpec {
-    /// Name in logs and metrics, from a closed set.
-    pub name: &'static str,
-    pub start: Start,
+pub(crate) struct ChildSpec {
+    /// The name in logs and metrics, from a closed set.
+    name: &'static str,
+    pub(crate) record: Arc<Record>,
+    start: Arc<Start>,
 }
 
-pub enum Message {
-    /// Start the child at this position, whose backoff has elapsed.
-    Start(usize),
-    /// Stop restarting children, because the tree is shutting down. The sender must wait for the
-    /// reply, because a child's exit event is handled before any queued message.
-    Stopping(RpcReplyPort<()>),
+impl ChildSpec {
+    /// `make` is called for every start, so a restarted actor begins with new state.
+    pub(crate) fn new<A: Supervised>(
+        name: &'static str,
+        make: impl Fn() -> (A, A::Arguments) + Send + Sync + 'static,
+    ) -> Self {
+        Self::with_record(name, Record::new(name, A::KIND, RunsOn::AllNodes), make)
+    }
+
+    pub(crate) fn with_record<A: Supervised>(
+        name: &'static str,
+        record: Arc<Record>,
+        make: impl Fn() -> (A, A::Arguments) + Send + Sync + 'static,
+    ) -> Self {
+        let start: Arc<Start> = Arc::new(move |supervisor| {
+            let (actor, arguments) = make();
+            Box::pin(async move {
+                let (actor, _) = A::spawn_linked(None, actor, arguments, supervisor).await?;
+                let cell = actor.get_cell();
+                let request_panic = Box::new(move || drop(actor.send_message(A::PANIC)));
+                Ok(Instance { cell, request_panic })
+            })
+        });
+        Self { name, record, start }
+    }
 }
 
-pub struct Arguments {
-    /// The children, in the order in which they are started.
-    pub children: Vec<ChildSpec>,
-    pub metrics: Metrics,
+/// The state that all supervisors of a tree share.
+#[derive(Clone)]
+pub(crate) struct TreeContext {
+    pub(crate) metrics: Metrics,
     /// Receives the reason when a child exceeds the restart limit.
-    pub fatal: mpsc::UnboundedSender<String>,
+    pub(crate) fatal: mpsc::UnboundedSender<String>,
+    /// Set when the node stops. No child is started afterwards.
+    pub(crate) is_stopping: Arc<AtomicBool>,
 }
 
-struct Child {
-    spec: ChildSpec,
-    cell: Option<ActorCell>,
-    restarts: VecDeque<Instant>,
+/// A supervisor's list of children, which outlives the supervisor's restarts.
+pub(crate) struct Branch {
+    name: &'static str,
+    pub(crate) record: Arc<Record>,
+    children: watch::Sender<Vec<ChildSpec>>,
+    context: TreeContext,
 }
 
-pub struct State {
-    children: Vec<Child>,
-    metrics: Metrics,
-    fatal: mpsc::UnboundedSender<String>,
-    stopping: bool,
+impl Branch {
+    pub(crate) fn new(name: &'static str, context: &TreeContext) -> Self {
+        Self {
+            name,
+            record: Record::new(name, ActorKind::Supervisor, RunsOn::AllNodes),
+            children: watch::Sender::default(),
+            context: context.clone(),
+        }
+    }
+
+    /// Adds a child. A running supervisor starts it immediately.
+    pub(crate) fn add(&self, child: ChildSpec) {
+        self.record.add_child(Arc::clone(&child.record));
+        self.children.send_modify(|children| children.push(child));
+    }
+
+    fn arguments(&self) -> Arguments {
+        Arguments { specs: self.children.subscribe(), context: self.context.clone() }
+    }
+
+    /// Returns this supervisor as the child of another.
+    pub(crate) fn spec(&self) -> ChildSpec {
+        let arguments = self.arguments();
+        let make = move || (Supervisor, arguments.clone());
+        ChildSpec::with_record(self.name, Arc::clone(&self.record), make)
+    }
+
+    /// Starts this supervisor as the root of a tree.
+    pub(crate) async fn start_root(&self) -> Result<ActorCell, SpawnErr> {
+        let (root, _) = Supervisor::spawn(None, Supervisor, self.arguments()).await?;
+        Ok(root.get_cell())
+    }
 }
 
-pub struct Supervisor;
+pub(crate) enum Message {
+    /// Start the children that were added to the branch.
+    Added,
+    /// Start the child at this position, whose backoff has elapsed.
+    Restart(usize),
+    Panic,
+}
+
+#[derive(Clone)]
+pub(crate) struct Arguments {
+    specs: watch::Receiver<Vec<ChildSpec>>,
+    context: TreeContext,
+}
+
+pub(crate) struct State {
+    specs: watch::Receiver<Vec<ChildSpec>>,
+    context: TreeContext,
+    children: Vec<ChildSpec>,
+    _listener: AbortOnDrop<()>,
+}
+
+struct Supervisor;
+
+impl Supervised for Supervisor {
+    const KIND: ActorKind = ActorKind::Supervisor;
+    const PANIC: Message = Message::Panic;
+}
 
 impl Actor for Supervisor {
     type Msg = Message;
@@ -66,27 +149,12 @@ impl Actor for Supervisor {
 
     async fn pre_start(
         &self,
-        _myself: ActorRef<Message>,
-        arguments: Arguments,
-    ) -> Result<State, ActorProcessingErr> {
-        let children = arguments
-            .children
-            .into_iter()
-            .map(|spec| Child { spec, cell: None, restarts: VecDeque::new() })
-            .collect();
-        let Arguments { metrics, fatal, .. } = Arguments { children: Vec::new(), ..arguments };
-        Ok(State { children, metrics, fatal, stopping: false })
-    }
-
-    async fn post_start(
-        &self,
         myself: ActorRef<Message>,
-        state: &mut State,
-    ) -> Result<(), ActorProcessingErr> {
-        for position in 0..state.children.len() {
-            start(&myself, state, position).await;
-        }
-        Ok(())
+        Arguments { specs, context }: Arguments,
+    ) -> Result<State, ActorProcessingErr> {
+        let listener = spawn_linked(&myself, on_additions(specs.clone(), myself.clone()));
+        myself.send_message(Message::Added)?;
+        Ok(State { specs, context, children: Vec::new(), _listener: AbortOnDrop(listener) })
     }
 
     async fn handle(
@@ -96,13 +164,15 @@ impl Actor for Supervisor {
         state: &mut State,
     ) -> Result<(), ActorProcessingErr> {
         match message {
-            Message::Start(position) if !state.stopping => start(&myself, state, position).await,
-            Message::Start(_) => {}
-            Message::Stopping(reply) => {
-                state.stopping = true;
-                // The caller may have stopped waiting.
-                let _ = reply.send(());
+            Message::Added => {
+                let known_count = state.children.len();
+                state.children = state.specs.borrow().clone();
+                for position in known_count..state.children.len() {
+                    state.start(&myself, position).await;
+                }
             }
+            Message::Restart(position) => state.start(&myself, position).await,
+            Message::Panic => panic!("{REQUESTED_PANIC}"),
         }
         Ok(())
     }
@@ -113,76 +183,104 @@ impl Actor for Supervisor {
         event: SupervisionEvent,
         state: &mut State,
     ) -> Result<(), ActorProcessingErr> {
-        let (cell, reason) = match event {
-            SupervisionEvent::ActorTerminated(cell, _, reason) => {
-                (cell, reason.unwrap_or_else(|| "stopped without a reason".to_owned()))
-            }
-            SupervisionEvent::ActorFailed(cell, error) => (cell, error.to_string()),
-            SupervisionEvent::ActorStarted(_) | SupervisionEvent::ProcessGroupChanged(_) => {
-                return Ok(());
-            }
-        };
-        let position = state
-            .children
-            .iter()
-            .position(|child| child.cell.as_ref().is_some_and(|c| c.get_id() == cell.get_id()));
-        if let Some(position) = position
-            && !state.stopping
+        let Some((id, reason)) = exit_of(event) else { return Ok(()) };
+
+        let is_child = |child: &ChildSpec| child.record.cell().is_some_and(|it| it.get_id() == id);
+        if let Some(position) = state.children.iter().position(is_child)
+            && !state.is_stopping()
         {
-            state.children[position].cell = None;
-            restart(&myself, state, position, &reason);
+            state.restart_later(&myself, position, &reason);
         }
+        Ok(())
+    }
+
+    async fn post_stop(
+        &self,
+        myself: ActorRef<Message>,
+        _state: &mut State,
+    ) -> Result<(), ActorProcessingErr> {
+        let children = myself.get_children();
+        let stops =
+            children.iter().map(|child| child.stop_and_wait(None, Some(ACTOR_STOP_TIMEOUT)));
+        join_all(stops).await;
         Ok(())
     }
 }
 
-async fn start(myself: &ActorRef<Message>, state: &mut State, position: usize) {
-    let spec = state.children[position].spec.clone();
-    match (spec.start)(myself.get_cell()).await {
-        Ok(cell) => state.children[position].cell = Some(cell),
-        Err(error) => restart(myself, state, position, &error.to_string()),
+impl State {
+    fn is_stopping(&self) -> bool {
+        self.context.is_stopping.load(Ordering::SeqCst)
+    }
+
+    async fn start(&self, myself: &ActorRef<Message>, position: usize) {
+        if self.is_stopping() {
+            return;
+        }
+
+        let child = &self.children[position];
+        match (child.start)(myself.get_cell()).await {
+            Ok(instance) => child.record.started(instance),
+            Err(error) => self.restart_later(myself, position, &error.to_string()),
+        }
+    }
+
+    /// Schedules a child's restart, or reports a fatal error if it restarts too often.
+    fn restart_later(&self, myself: &ActorRef<Message>, position: usize, reason: &str) {
+        let ChildSpec { name, record, .. } = &self.children[position];
+        record.crashed(reason);
+        self.context.metrics.actor_restarted(name);
+
+        let restart_count = record.restarts_within(RESTART_WINDOW);
+        if restart_count > RESTARTS_MAX && record.kind != ActorKind::Task {
+            let window_s = RESTART_WINDOW.as_secs();
+            let text = format!(
+                "actor {name} stopped {restart_count} times within {window_s} s; last error: {reason}"
+            );
+            tracing::error!(actor = name, "{text}");
+            // The receiver is gone only if the node is already stopping.
+            let _ = self.context.fatal.send(text);
+            return;
+        }
+
+        let wait = backoff(RESTART_BACKOFF_MIN, RESTART_BACKOFF_MAX, restart_count - 1);
+        let wait_ms = wait.as_millis() as u64;
+        tracing::warn!(actor = name, reason, wait_ms, "actor stopped, restarting");
+        myself.send_after(wait, move || Message::Restart(position));
     }
 }
 
-/// Schedules a child's restart, or reports a fatal error if it restarts too often.
-fn restart(myself: &ActorRef<Message>, state: &mut State, position: usize, reason: &str) {
-    let child = &mut state.children[position];
-    let now = Instant::now();
-    while child.restarts.front().is_some_and(|at| now.duration_since(*at) > RESTART_WINDOW) {
-        child.restarts.pop_front();
+/// Returns the child that stopped, and the reason.
+pub(crate) fn exit_of(event: SupervisionEvent) -> Option<(ActorId, String)> {
+    match event {
+        SupervisionEvent::ActorTerminated(cell, _, reason) => {
+            Some((cell.get_id(), reason.unwrap_or_else(|| "stopped without a reason".to_owned())))
+        }
+        SupervisionEvent::ActorFailed(cell, error) => Some((cell.get_id(), error.to_string())),
+        SupervisionEvent::ActorStarted(_) | SupervisionEvent::ProcessGroupChanged(_) => None,
     }
-    child.restarts.push_back(now);
-    state.metrics.actor_restarted(child.spec.name);
-    let name = child.spec.name;
-    if child.restarts.len() > RESTARTS_MAX {
-        let text = format!(
-            "actor {name} stopped {} times within {} s; last error: {reason}",
-            child.restarts.len(),
-            RESTART_WINDOW.as_secs()
-        );
-        tracing::error!(actor = name, "{text}");
-        // The receiver is gone only if the node is already stopping.
-        let _ = state.fatal.send(text);
-        return;
-    }
-    let tries = child.restarts.len() - 1;
-    let wait = backoff(RESTART_BACKOFF_MIN, RESTART_BACKOFF_MAX, tries);
-    tracing::warn!(
-        actor = name,
-        reason,
-        wait_ms = wait.as_millis() as u64,
-        "actor stopped, restarting"
-    );
-    myself.send_after(wait, move || Message::Start(position));
+}
+
+async fn on_additions(mut specs: watch::Receiver<Vec<ChildSpec>>, actor: ActorRef<Message>) {
+    while specs.changed().await.is_ok() && actor.send_message(Message::Added).is_ok() {}
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::sync::atomic::{AtomicUsize, Ordering};
+    use std::sync::atomic::AtomicUsize;
 
-    /// Fails when it receives a message.
-    struct Fragile;
+    /// Panics in its first `failure_count` starts, and then reports that it is up.
+    #[derive(Clone)]
+    struct Fragile {
+        failure_count: usize,
+        start_count: Arc<AtomicUsize>,
+        up: mpsc::UnboundedSender<()>,
+    }
+
+    impl Supervised for Fragile {
+        const KIND: ActorKind = ActorKind::Monitor;
+        const PANIC: () = ();
+    }
 
     impl Actor for Fragile {
         type Msg = ();
@@ -190,7 +288,11 @@ mod tests {
         type Arguments = ();
 
         async fn pre_start(&self, myself: ActorRef<()>, (): ()) -> Result<(), ActorProcessingErr> {
-            myself.send_message(())?;
+            if self.start_count.fetch_add(1, Ordering::SeqCst) < self.failure_count {
+                myself.send_message(())?;
+            } else {
+                self.up.send(())?;
+            }
             Ok(())
         }
 
@@ -204,81 +306,78 @@ mod tests {
         }
     }
 
-    /// Signals that it has started, and runs until stopped.
-    struct Steady(mpsc::UnboundedSender<()>);
-
-    impl Actor for Steady {
-        type Msg = ();
-        type State = ();
-        type Arguments = ();
-
-        async fn pre_start(&self, _: ActorRef<()>, (): ()) -> Result<(), ActorProcessingErr> {
-            let _ = self.0.send(());
-            Ok(())
-        }
+    struct World {
+        root: Branch,
+        cell: ActorCell,
+        start_count: Arc<AtomicUsize>,
+        up: mpsc::UnboundedReceiver<()>,
+        fatal: mpsc::UnboundedReceiver<String>,
     }
 
-    fn fragile_then_steady(
-        failures: usize,
-        up: mpsc::UnboundedSender<()>,
-    ) -> (ChildSpec, Arc<AtomicUsize>) {
-        let starts = Arc::new(AtomicUsize::new(0));
-        let counted = Arc::clone(&starts);
-        let start: Start = Arc::new(move |supervisor| {
-            let nth = counted.fetch_add(1, Ordering::SeqCst);
-            let up = up.clone();
-            Box::pin(async move {
-                if nth < failures {
-                    Ok(Fragile::spawn_linked(None, Fragile, (), supervisor).await?.0.get_cell())
-                } else {
-                    Ok(Steady::spawn_linked(None, Steady(up), (), supervisor).await?.0.get_cell())
-                }
-            })
-        });
-        (ChildSpec { name: "fragile", start }, starts)
+    /// Starts the tree `root`, `group`, `fragile`.
+    async fn start(failure_count: usize) -> World {
+        let (fatal_sender, fatal) = mpsc::unbounded_channel();
+        let metrics = Metrics::default();
+        let context = TreeContext { metrics, fatal: fatal_sender, is_stopping: Arc::default() };
+
+        let (up_sender, up) = mpsc::unbounded_channel();
+        let start_count = Arc::new(AtomicUsize::new(0));
+        let actor = Fragile { failure_count, start_count: Arc::clone(&start_count), up: up_sender };
+
+        let group = Branch::new("group", &context);
+        group.add(ChildSpec::new("fragile", move || (actor.clone(), ())));
+        let root = Branch::new("root", &context);
+        root.add(group.spec());
+
+        let cell = root.start_root().await.unwrap();
+        World { root, cell, start_count, up, fatal }
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_panicking_child_is_restarted() {
-        let (up, mut is_up) = mpsc::unbounded_channel();
-        let (fatal, mut failed) = mpsc::unbounded_channel();
-        let (spec, starts) = fragile_then_steady(3, up);
-        let metrics = Metrics::default();
-        let arguments = Arguments { children: vec![spec], metrics, fatal };
-        let (tree, _) = Supervisor::spawn(None, Supervisor, arguments).await.unwrap();
-        is_up.recv().await.unwrap();
-        assert_eq!(starts.load(Ordering::SeqCst), 4);
-        assert!(failed.try_recv().is_err(), "three restarts are within the limit");
-        tree.stop_and_wait(None, None).await.unwrap();
+        let mut world = start(3).await;
+
+        world.up.recv().await.unwrap();
+
+        assert_eq!(world.start_count.load(Ordering::SeqCst), 4);
+        assert_eq!(world.root.context.metrics.restarts_of("fragile"), 3);
+        assert!(world.fatal.try_recv().is_err(), "three restarts are within the limit");
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_child_that_keeps_failing_is_reported() {
-        let (up, _is_up) = mpsc::unbounded_channel();
-        let (fatal, mut failed) = mpsc::unbounded_channel();
-        let (spec, starts) = fragile_then_steady(usize::MAX, up);
-        let metrics = Metrics::default();
-        let arguments = Arguments { children: vec![spec], metrics, fatal };
-        let (tree, _) = Supervisor::spawn(None, Supervisor, arguments).await.unwrap();
-        let reason = failed.recv().await.unwrap();
-        assert!(reason.contains("fragile") && reason.contains("a bug in the actor"), "{reason}");
-        assert_eq!(starts.load(Ordering::SeqCst), RESTARTS_MAX + 1);
-        tree.stop_and_wait(None, None).await.unwrap();
+    async fn a_child_that_keeps_failing_is_fatal() {
+        let mut world = start(usize::MAX).await;
+
+        let reason = world.fatal.recv().await.unwrap();
+
+        assert!(reason.contains("actor fragile stopped"), "{reason}");
+        assert!(reason.contains("a bug in the actor"), "{reason}");
+        assert_eq!(world.start_count.load(Ordering::SeqCst), RESTARTS_MAX + 1);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn an_orderly_stop_restarts_nothing() {
-        let (up, mut is_up) = mpsc::unbounded_channel();
-        let (fatal, _failed) = mpsc::unbounded_channel();
-        let (spec, starts) = fragile_then_steady(0, up);
-        let metrics = Metrics::default();
-        let arguments = Arguments { children: vec![spec], metrics: metrics.clone(), fatal };
-        let (tree, _) = Supervisor::spawn(None, Supervisor, arguments).await.unwrap();
-        is_up.recv().await.unwrap();
-        tree.call(Message::Stopping, None).await.unwrap();
-        tree.get_cell().stop_children_and_wait(None, None).await;
-        tree.stop_and_wait(None, None).await.unwrap();
-        assert_eq!(starts.load(Ordering::SeqCst), 1);
-        assert_eq!(metrics.restarts_of("fragile"), 0);
+    async fn a_restarted_supervisor_replaces_its_children() {
+        let mut world = start(0).await;
+        world.up.recv().await.unwrap();
+        let first = world.root.record.find(&["group", "fragile"]).unwrap().cell().unwrap();
+
+        assert!(world.root.record.find(&["group"]).unwrap().request_panic());
+        world.up.recv().await.unwrap();
+
+        assert_eq!(first.get_status(), ractor::ActorStatus::Stopped);
+        assert_eq!(world.start_count.load(Ordering::SeqCst), 2);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_orderly_stop_ends_all_levels_without_restarts() {
+        let mut world = start(0).await;
+        world.up.recv().await.unwrap();
+        let leaf = world.root.record.find(&["group", "fragile"]).unwrap().cell().unwrap();
+
+        world.root.context.is_stopping.store(true, Ordering::SeqCst);
+        world.cell.stop_and_wait(None, None).await.unwrap();
+
+        assert_eq!(leaf.get_status(), ractor::ActorStatus::Stopped);
+        assert_eq!(world.root.context.metrics.restarts_of("fragile"), 0);
     }
 }

@@ -1,6 +1,9 @@
 //! Task utilities: abort on drop, timers, backoff and jitter.
 
+use futures::FutureExt as _;
+use ractor::ActorCell;
 use std::any::Any;
+use std::panic::AssertUnwindSafe;
 use std::time::Duration;
 use tokio::task::JoinHandle;
 
@@ -12,6 +15,26 @@ impl<T> Drop for AbortOnDrop<T> {
     fn drop(&mut self) {
         self.0.abort();
     }
+}
+
+/// Spawns work that belongs to an actor. If the work panics, the actor stops and is restarted.
+pub(crate) fn spawn_linked(
+    actor: &ActorCell,
+    work: impl Future<Output = ()> + Send + 'static,
+) -> JoinHandle<()> {
+    let actor = actor.clone();
+    kedge_task::spawn(async move {
+        if let Err(message) = catch_panic(work).await {
+            actor.stop(Some(message));
+        }
+    })
+}
+
+/// Runs one item of an actor's work, and returns the message if it panics. The item then fails
+/// alone, and cannot keep the actor from processing the other items.
+pub async fn catch_panic<T>(work: impl Future<Output = T>) -> Result<T, String> {
+    let result = AssertUnwindSafe(work).catch_unwind().await;
+    result.map_err(|panic| panic_text(panic.as_ref()).to_owned())
 }
 
 /// Calls `send` once per period until it returns false. Ractor's own timer makes up for missed

@@ -86,7 +86,6 @@ pub struct Signatures {
     large: Arc<Semaphore>,
     /// Keyed by the digest of the policy document.
     signature_policies: Cache<Digest, bool>,
-    schedule: tokio::sync::Mutex<schedule::Schedule>,
 }
 
 impl Signatures {
@@ -100,7 +99,6 @@ impl Signatures {
             registry_permits: KeyedSemaphore::new(SIGNATURE_LOOKUPS_MAX),
             large: Arc::new(Semaphore::new(1)),
             signature_policies: Cache::new(SIGNATURE_TRUSTS_MAX),
-            schedule: tokio::sync::Mutex::default(),
         }
     }
 

@@ -31,10 +31,11 @@ use tokio::time::Instant;
 const MINUTE_MS: i64 = 60_000;
 const HOUR_MS: i64 = 60 * MINUTE_MS;
 
+/// An account's state between runs.
 #[derive(Default)]
-pub(super) struct Schedule {
+pub(crate) struct Schedule {
     events: Option<Receiver<Event>>,
-    plans: HashMap<AccountName, Plan>,
+    plan: Option<Plan>,
 }
 
 /// The upcoming work for one account.
@@ -93,7 +94,9 @@ impl Schedule {
         while let Some(events) = &mut self.events {
             match events.try_recv() {
                 Ok(Event::ImageChanged { account, digest }) => {
-                    self.plans.entry(account).and_modify(|plan| plan.changed.extend([digest]));
+                    if let Some(plan) = self.plan.as_mut().filter(|plan| plan.account == account) {
+                        plan.changed.insert(digest);
+                    }
                 }
                 // The next plan includes the images of missed events.
                 Ok(_) | Err(TryRecvError::Lagged(_)) => {}
@@ -104,23 +107,34 @@ impl Schedule {
 }
 
 impl Signatures {
-    /// Does the work that is due, and returns the number of images processed.
-    pub(crate) async fn run_schedule(&self) -> Result<u64, Fault> {
-        let (handle, mut schedule) = (&self.shared.handle, self.schedule.lock().await);
-        schedule.follow_events();
-        let mut plans = std::mem::take(&mut schedule.plans);
-        let mut count = 0;
-        for account in handle.read(account::list)?.into_iter().map(|it| it.name) {
-            if handle.read(|view| signature::signer_set(view, &account))?.changed_at.is_none() {
-                continue;
+    /// Returns the accounts that have or had trusted signers.
+    pub(crate) fn accounts(&self) -> Result<Vec<AccountName>, Fault> {
+        let handle = &self.shared.handle;
+        let mut accounts = Vec::new();
+        for account in handle.read(account::list)? {
+            if handle.read(|view| signature::signer_set(view, &account.name))?.changed_at.is_some()
+            {
+                accounts.push(account.name);
             }
-            schedule.events.get_or_insert_with(|| handle.events());
-            let mut plan = self.update_plan(&account, plans.remove(&account)).await?;
-            count += self.verify_outdated(&mut plan).await?;
-            count += self.look_up_due(&mut plan).await?;
-            schedule.plans.insert(account, plan);
         }
-        Ok(count)
+        Ok(accounts)
+    }
+
+    /// Does an account's work that is due, and returns the number of images processed.
+    pub(crate) async fn run_schedule(
+        &self,
+        account: &AccountName,
+        schedule: &mut Schedule,
+    ) -> Result<u64, Fault> {
+        schedule.events.get_or_insert_with(|| self.shared.handle.events());
+        schedule.follow_events();
+
+        let mut plan = self.update_plan(account, schedule.plan.take()).await?;
+        let verified_count = self.verify_outdated(&mut plan).await?;
+        let lookup_count = self.look_up_due(&mut plan).await?;
+
+        schedule.plan = Some(plan);
+        Ok(verified_count + lookup_count)
     }
 
     async fn update_plan(&self, account: &AccountName, known: Option<Plan>) -> Result<Plan, Fault> {

@@ -1,4 +1,4 @@
-//! The queue of due checks. It is per registry, so that a slow registry does not delay others.
+//! The queue of one registry's due checks.
 
 use super::schedule::{Allowance, sleeping_ms};
 use crate::limits::{
@@ -7,7 +7,7 @@ use crate::limits::{
 };
 use kedge_model::subscription::SubscriptionTarget;
 use kedge_model::tokens::AccountName;
-use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque};
+use std::collections::{BTreeSet, HashMap, HashSet, VecDeque};
 use std::sync::Arc;
 
 /// If the clock is set back by more than this, all checks become due. A smaller step only delays
@@ -53,7 +53,7 @@ struct AccountBackoff {
 }
 
 /// The schedule for one registry.
-struct Host {
+pub(super) struct Agenda {
     at: HashMap<Arc<Item>, i64>,
     order: BTreeSet<(i64, Arc<Item>)>,
     finds: VecDeque<(Arc<Item>, bool)>,
@@ -67,20 +67,22 @@ struct Host {
     latest: i64,
 }
 
-impl Host {
-    fn new(now: i64) -> Self {
+impl Default for Agenda {
+    fn default() -> Self {
         Self {
             at: HashMap::new(),
             order: BTreeSet::new(),
             finds: VecDeque::new(),
             finding: HashSet::new(),
-            looks_allowed: Allowance::new(WATCH_LOOKS_MINUTE, WATCH_LOOKS_BURST, now),
-            finds_allowed: Allowance::new(WATCH_FINDS_MINUTE, WATCH_FINDS_BURST, now),
+            looks_allowed: Allowance::new(WATCH_LOOKS_MINUTE, WATCH_LOOKS_BURST, 0),
+            finds_allowed: Allowance::new(WATCH_FINDS_MINUTE, WATCH_FINDS_BURST, 0),
             backoffs: HashMap::new(),
-            latest: now,
+            latest: 0,
         }
     }
+}
 
+impl Agenda {
     /// Makes all checks due if the clock was set back, so that no check waits until the clock
     /// reaches its old time. The rate limits (`Allowance`) prevent a flood of requests to the
     /// registry.
@@ -97,14 +99,17 @@ impl Host {
         self.order = self.at.iter().map(|(item, due)| (*due, Arc::clone(item))).collect();
     }
 
-    fn put(&mut self, item: Arc<Item>, due: i64) {
+    /// Schedules an item at `due`.
+    pub(super) fn put(&mut self, item: Arc<Item>, due: i64, now: i64) {
+        self.latest = self.latest.max(now);
         if let Some(before) = self.at.insert(Arc::clone(&item), due) {
             self.order.remove(&(before, Arc::clone(&item)));
         }
         self.order.insert((due, item));
     }
 
-    fn take(&mut self, now: i64) -> Vec<DueCheck> {
+    /// Returns the due checks that the request limits allow.
+    pub(super) fn due(&mut self, now: i64) -> Vec<DueCheck> {
         self.follow_clock(now);
         let resting = self.backoffs.iter().filter(|(_, rest)| now < rest.until);
         let resting: HashSet<AccountName> = resting.map(|(account, _)| account.clone()).collect();
@@ -116,7 +121,7 @@ impl Host {
         let mut taken = Vec::new();
         for (_, item) in due.into_iter().take(count) {
             // Reschedule provisionally, in case the check never finishes.
-            self.put(Arc::clone(&item), now + WATCH_BACKOFF_MIN_MS);
+            self.put(Arc::clone(&item), now + WATCH_BACKOFF_MIN_MS, now);
             taken.push(DueCheck::Check(item));
         }
         let wanted = self.finds.iter().filter(|(item, _)| is_awake(item)).count();
@@ -132,77 +137,51 @@ impl Host {
         });
         taken
     }
-}
-
-/// The schedules of all registries.
-#[derive(Default)]
-pub(super) struct Agenda(BTreeMap<String, Host>);
-
-impl Agenda {
-    fn host(&mut self, item: &Item, now: i64) -> &mut Host {
-        let host = self.0.entry(item.place.registry.clone()).or_insert_with(|| Host::new(now));
-        host.latest = host.latest.max(now);
-        host
-    }
-
-    /// Schedules an item at `due`.
-    pub(super) fn put(&mut self, item: Arc<Item>, due: i64, now: i64) {
-        self.host(&item, now).put(item, due);
-    }
 
     /// Schedules an item unless it is already scheduled.
     pub(super) fn add(&mut self, item: Arc<Item>, due: i64, now: i64) {
-        let host = self.host(&item, now);
-        if !host.at.contains_key(&item) {
-            host.put(item, due);
+        if !self.at.contains_key(&item) {
+            self.put(item, due, now);
         }
     }
 
     /// Reschedules an item if it is still scheduled.
     pub(super) fn again(&mut self, item: &Arc<Item>, due: i64, now: i64) {
-        let host = self.host(item, now);
-        if host.at.contains_key(item) {
-            host.put(Arc::clone(item), due);
+        if self.at.contains_key(item) {
+            self.put(Arc::clone(item), due, now);
         }
     }
 
     /// Queues a new tag. Recently pushed tags go before those that existed at the repository's
     /// first check.
-    pub(super) fn find(&mut self, item: Arc<Item>, is_first: bool, now: i64) {
-        let host = self.host(&item, now);
-        if host.finding.insert(Arc::clone(&item)) {
-            match is_first {
-                true => host.finds.push_back((item, true)),
-                false => host.finds.push_front((item, false)),
-            }
+    pub(super) fn find(&mut self, item: Arc<Item>, is_first: bool) {
+        if !self.finding.insert(Arc::clone(&item)) {
+            return;
+        }
+        if is_first {
+            self.finds.push_back((item, true));
+        } else {
+            self.finds.push_front((item, false));
         }
     }
 
     /// Removes a repository's items, including its tag list, for which `keep` returns false.
     pub(super) fn retain(&mut self, repository: &Item, keep: impl Fn(&Item) -> bool) {
-        let Some(host) = self.0.get_mut(&repository.place.registry) else { return };
         let stays = |item: &Item| !item.is_in(repository) || keep(item);
-        host.at.retain(|item, _| stays(item));
-        host.order.retain(|(_, item)| stays(item));
-        host.finds.retain(|(item, _)| stays(item));
-        host.finding.retain(|item| stays(item));
+        self.at.retain(|item, _| stays(item));
+        self.order.retain(|(_, item)| stays(item));
+        self.finds.retain(|(item, _)| stays(item));
+        self.finding.retain(|item| stays(item));
     }
 
-    /// Returns the due checks, grouped by registry.
-    pub(super) fn due(&mut self, now: i64) -> Vec<Vec<DueCheck>> {
-        let all = self.0.values_mut().map(|host| host.take(now));
-        all.filter(|due| !due.is_empty()).collect()
+    /// Returns the polling interval for unchanged items.
+    pub(super) fn sleeping_ms(&self) -> i64 {
+        sleeping_ms(self.at.len())
     }
 
-    /// Returns the polling interval for unchanged items at a registry.
-    pub(super) fn sleeping_ms(&self, registry: &str) -> i64 {
-        sleeping_ms(self.0.get(registry).map_or(0, |host| host.at.len()))
-    }
-
-    /// Backs off the item's account at its registry, for at least `wanted_ms`.
+    /// Backs off the item's account, for at least `wanted_ms`.
     pub(super) fn back_off(&mut self, item: &Item, wanted_ms: i64, now: i64) {
-        let Some(host) = self.0.get_mut(&item.place.registry) else { return };
-        let rest = host.backoffs.entry(item.account.clone()).or_default();
+        let rest = self.backoffs.entry(item.account.clone()).or_default();
         if now < rest.until {
             // Concurrent requests count as one failure.
             return;
@@ -213,10 +192,8 @@ impl Agenda {
 
     /// Clears an elapsed backoff after a successful response.
     pub(super) fn answered(&mut self, item: &Item, now: i64) {
-        if let Some(host) = self.0.get_mut(&item.place.registry)
-            && host.backoffs.get(&item.account).is_some_and(|rest| now >= rest.until)
-        {
-            host.backoffs.remove(&item.account);
+        if self.backoffs.get(&item.account).is_some_and(|rest| now >= rest.until) {
+            self.backoffs.remove(&item.account);
         }
     }
 }
@@ -240,32 +217,27 @@ mod tests {
         for tag in 0..100 {
             agenda.put(item("q.io", &tag.to_string()), 100 - tag, 0);
         }
-        let first = agenda.due(1_000).remove(0);
+        let first = agenda.due(1_000);
         assert_eq!(first.len(), WATCH_LOOKS_BURST as usize);
         assert_eq!(first[0], DueCheck::Check(item("q.io", "99")));
         assert!(agenda.due(1_000).is_empty(), "the registry has enough to do");
-        let later = agenda.due(60_000).remove(0);
+        let later = agenda.due(60_000);
         assert_eq!(later[0], DueCheck::Check(item("q.io", "79")));
     }
 
     #[test]
-    fn only_a_failing_registry_is_backed_off_exponentially() {
+    fn a_failing_registry_is_backed_off_exponentially() {
         let mut agenda = Agenda::default();
-        agenda.put(item("down.io", "1"), 0, 0);
-        agenda.put(item("up.io", "1"), 0, 0);
-        assert_eq!(agenda.due(0).len(), 2);
-        agenda.back_off(&item("down.io", "1"), 0, 0);
-        agenda.back_off(&item("down.io", "2"), 0, 0);
-        agenda.put(item("down.io", "1"), 0, 0);
-        agenda.put(item("up.io", "1"), 0, 0);
-        assert_eq!(agenda.due(WATCH_BACKOFF_MIN_MS - 1), [[DueCheck::Check(item("up.io", "1"))]]);
-        assert_eq!(agenda.due(WATCH_BACKOFF_MIN_MS).len(), 1, "one failure is one rest");
-        agenda.back_off(&item("down.io", "1"), 0, WATCH_BACKOFF_MIN_MS);
-        agenda.put(item("down.io", "1"), 0, 0);
-        assert!(
-            agenda.due(WATCH_BACKOFF_MIN_MS * 3 - 1).len() < 2,
-            "the second rest is twice as long"
-        );
+        agenda.put(item("q.io", "1"), 0, 0);
+
+        agenda.back_off(&item("q.io", "1"), 0, 0);
+        agenda.back_off(&item("q.io", "2"), 0, 0);
+        assert!(agenda.due(WATCH_BACKOFF_MIN_MS - 1).is_empty());
+        assert_eq!(agenda.due(WATCH_BACKOFF_MIN_MS).len(), 1, "concurrent failures count once");
+
+        agenda.back_off(&item("q.io", "1"), 0, WATCH_BACKOFF_MIN_MS);
+        assert!(agenda.due(WATCH_BACKOFF_MIN_MS * 3 - 1).is_empty());
+        assert_eq!(agenda.due(WATCH_BACKOFF_MIN_MS * 3).len(), 1);
     }
 
     #[test]
@@ -275,13 +247,13 @@ mod tests {
         let mut agenda = Agenda::default();
         agenda.put(item("q.io", "1"), 0, 0);
         agenda.put(of_b("1"), 0, 0);
-        agenda.find(item("q.io", "2"), true, 0);
-        agenda.find(of_b("2"), true, 0);
+        agenda.find(item("q.io", "2"), true);
+        agenda.find(of_b("2"), true);
         agenda.back_off(&item("q.io", "1"), 0, 0);
-        assert_eq!(agenda.due(0), [[DueCheck::Check(of_b("1")), DueCheck::Find(of_b("2"), true)]]);
+        assert_eq!(agenda.due(0), [DueCheck::Check(of_b("1")), DueCheck::Find(of_b("2"), true)]);
         agenda.answered(&of_b("1"), 0);
         assert!(agenda.due(WATCH_BACKOFF_MIN_MS - 1).is_empty(), "the other one still rests");
-        let later = agenda.due(WATCH_BACKOFF_MIN_MS).remove(0);
+        let later = agenda.due(WATCH_BACKOFF_MIN_MS);
         assert!(later.contains(&DueCheck::Check(item("q.io", "1"))), "{later:?}");
         assert!(later.contains(&DueCheck::Find(item("q.io", "2"), true)), "{later:?}");
     }
@@ -292,21 +264,21 @@ mod tests {
         for tag in ["", "1", "2"] {
             agenda.put(item("q.io", tag), 0, 0);
         }
-        agenda.find(item("q.io", "3"), true, 0);
+        agenda.find(item("q.io", "3"), true);
         agenda.retain(&item("q.io", ""), |item| item.place.tag == "2");
         agenda.again(&item("q.io", "1"), 0, 0);
-        assert_eq!(agenda.due(0), [[DueCheck::Check(item("q.io", "2"))]]);
+        assert_eq!(agenda.due(0), [DueCheck::Check(item("q.io", "2"))]);
     }
 
     #[test]
     fn new_tags_go_before_existing_ones() {
         let mut agenda = Agenda::default();
         for (tag, is_first) in [("old", true), ("old", true), ("new", false)] {
-            agenda.find(item("q.io", tag), is_first, 0);
+            agenda.find(item("q.io", tag), is_first);
         }
         let expected =
             [DueCheck::Find(item("q.io", "new"), false), DueCheck::Find(item("q.io", "old"), true)];
-        assert_eq!(agenda.due(0), [expected]);
+        assert_eq!(agenda.due(0), expected);
     }
 
     #[test]
@@ -316,7 +288,7 @@ mod tests {
         agenda.put(Arc::clone(&tag), jumped + 60_000, jumped);
         agenda.back_off(&tag, 0, jumped);
         assert!(agenda.due(jumped).is_empty());
-        assert_eq!(agenda.due(1_000), [[DueCheck::Check(tag)]]);
+        assert_eq!(agenda.due(1_000), [DueCheck::Check(tag)]);
         assert!(agenda.due(1_001).is_empty());
     }
 }

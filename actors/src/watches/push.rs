@@ -60,7 +60,7 @@ impl Watches {
             let (watches, account) = (Arc::clone(self), account.clone());
             kedge_task::spawn(async move {
                 let _permit = permit;
-                let item = Arc::new(Item { account, place });
+                let item = Item { account, place };
                 watches.check_with_retry(&item).await;
             });
         }
@@ -69,7 +69,7 @@ impl Watches {
 
     /// Checks a pushed tag. If the tag is unchanged, checks it a second time, because the
     /// Distribution registry sends its notification before it writes the tag.
-    async fn check_with_retry(&self, item: &Arc<Item>) {
+    async fn check_with_retry(&self, item: &Item) {
         for pause in [Duration::ZERO, PUSH_RECHECK_DELAY] {
             tokio::time::sleep(pause).await;
             let before = self.seen(item).ok().flatten().map(|seen| seen.digest);

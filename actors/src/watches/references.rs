@@ -4,7 +4,7 @@ use super::Watches;
 use crate::runtime::fault::Fault;
 use crate::runtime::running_references::References;
 use kedge_model::tokens::AccountName;
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 
 impl Watches {
     /// Returns the references that agents report for each of the account's images, and makes them
@@ -16,7 +16,7 @@ impl Watches {
     }
 
     async fn read_references(&self, account: &AccountName) -> Result<References, Fault> {
-        let names = self.running_names(account, &mut HashSet::new()).await?;
+        let names = self.running_names(account).await?;
         if names.is_empty() {
             return Ok(HashMap::new());
         }

@@ -1,8 +1,10 @@
 //! Automatically analyzes running images that agents report but that were never added.
 //!
-//! This runs on the leader. Its state is in memory only, and a new leader rebuilds it.
+//! On the leader, one actor for each account does this. A new actor starts with no retries pending
+//! and a full hourly limit.
 
 use super::{Defaults, Machines, Watches};
+use crate::accounts;
 use crate::limits::{
     INVENTORY_CURRENT_MS, RUNNING_FAILURES_BEFORE_EVENT, RUNNING_FOUND_MAX, RUNNING_NAMES_MAX,
     RUNNING_REQUESTS_MAX, RUNNING_RETRY_MAX_MS, RUNNING_RETRY_MIN_MS,
@@ -15,12 +17,12 @@ use futures::{FutureExt as _, StreamExt as _, stream};
 use kedge_artifact::digest::Digest;
 use kedge_artifact::image::Platform;
 use kedge_artifact::reference::Reference;
-use kedge_model::account::AccountState;
 use kedge_model::command::{AddImage, Command, entities};
 use kedge_model::inventory::{Change, Runtime, Unreadable};
 use kedge_model::tokens::AccountName;
 use kedge_state::row::StateError;
-use kedge_state::{account, image, inventory};
+use kedge_state::{image, inventory};
+use parking_lot::Mutex;
 use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
@@ -70,7 +72,7 @@ struct Container {
 
 /// The cached summary of an inventory report.
 #[derive(Default)]
-struct ReportSummary {
+pub(super) struct ReportSummary {
     /// UIDs of the nodes that run each image, by image name and digest.
     images: BTreeMap<(String, String), BTreeSet<String>>,
     machines: Machines,
@@ -118,58 +120,52 @@ struct HourlyUsage {
     count: u32,
 }
 
-/// The leader's state between rounds.
+/// The summaries of each account's stored reports, which are immutable.
+pub(super) type Summaries = HashMap<AccountName, HashMap<Digest, Arc<ReportSummary>>>;
+
+/// An account's state between rounds.
 #[derive(Default)]
 pub(super) struct Memory {
-    /// Summaries of stored reports, which are immutable.
-    documents: HashMap<Digest, Arc<ReportSummary>>,
-    failed: HashMap<(AccountName, Name), Retry>,
-    spent: HashMap<AccountName, HourlyUsage>,
+    failed: HashMap<Name, Retry>,
+    spent: HourlyUsage,
 }
 
 const HOUR_MS: i64 = 3_600_000;
 
 impl Memory {
-    /// Returns how many more images an account may add in this hour.
-    fn room(&mut self, account: &AccountName, images_an_hour: u32, now: i64) -> usize {
-        let spent = self.spent.entry(account.clone()).or_default();
+    /// Returns how many more images the account may add in this hour.
+    fn room(&mut self, images_an_hour: u32, now: i64) -> usize {
+        let spent = &mut self.spent;
         if (now - spent.since).abs() >= HOUR_MS {
             *spent = HourlyUsage { since: now, count: 0 };
         }
         images_an_hour.saturating_sub(spent.count) as usize
     }
 
-    fn is_due(&self, account: &AccountName, name: &Name, now: i64) -> bool {
-        let known = self.failed.get(&(account.clone(), name.clone()));
+    fn is_due(&self, name: &Name, now: i64) -> bool {
+        let known = self.failed.get(name);
         // A retry beyond the longest backoff was scheduled by a clock that was ahead.
         known.is_none_or(|retry| retry.at <= now || retry.at > now + RUNNING_RETRY_MAX_MS)
     }
 
     /// Records a failure. Returns true once, when the failure should be reported as persistent.
-    fn fail(&mut self, account: &AccountName, name: &Name, fault: &Fault, now: i64) -> bool {
-        let key = (account.clone(), name.clone());
-        let count = self.failed.get(&key).map_or(0, |retry| retry.count) + 1;
+    fn fail(&mut self, name: &Name, fault: &Fault, now: i64) -> bool {
+        let count = self.failed.get(name).map_or(0, |retry| retry.count) + 1;
         let pause = RUNNING_RETRY_MIN_MS.saturating_mul(1 << count.min(20));
         let at = now + pause.min(RUNNING_RETRY_MAX_MS);
-        self.failed.insert(key, Retry { count, at });
+        self.failed.insert(name.clone(), Retry { count, at });
         count == if fault.transient { RUNNING_FAILURES_BEFORE_EVENT } else { 1 }
     }
 
     /// Records the outcome of an attempt. The outcome is either a failure, or whether the added
     /// image can be found by its name. Returns the fault to report, if any.
-    fn note(
-        &mut self,
-        account: &AccountName,
-        name: &Name,
-        found: Result<bool, Fault>,
-        now: i64,
-    ) -> Option<Fault> {
+    fn note(&mut self, name: &Name, found: Result<bool, Fault>, now: i64) -> Option<Fault> {
         if found.is_ok() {
-            self.spent.entry(account.clone()).or_default().count += 1;
+            self.spent.count += 1;
         }
         let fault = match found {
             Ok(true) => {
-                self.failed.remove(&(account.clone(), name.clone()));
+                self.failed.remove(name);
                 return None;
             }
             // Back off, or the image would be added again every round. The cause can be transient:
@@ -181,7 +177,7 @@ impl Memory {
             }
             Err(fault) => fault,
         };
-        self.fail(account, name, &fault, now).then_some(fault)
+        self.fail(name, &fault, now).then_some(fault)
     }
 }
 
@@ -216,59 +212,65 @@ impl Watches {
         }))
     }
 
-    /// Adds running images and returns the number of attempts.
-    pub(crate) async fn analyze_running(&self) -> Result<u64, Fault> {
+    /// Returns the enabled accounts, and forgets the summaries of other accounts.
+    pub(super) fn enabled_accounts(&self) -> Result<Vec<AccountName>, Fault> {
         if self.defaults.get().is_none() {
-            return Ok(0);
+            return Ok(Vec::new());
         }
-        let (mut count, mut used) = (0, HashSet::new());
-        for account in self.shared.handle.read(account::list)? {
-            if account.state == AccountState::Enabled {
-                count += self.analyze_running_of(&account.name, &mut used).await?;
-            }
-        }
-        let mut memory = self.running.lock();
-        memory.documents.retain(|digest, _| used.contains(digest));
-        drop(memory);
-        Ok(count as u64)
+
+        let accounts = accounts::enabled(&self.shared.handle)?;
+        self.summaries.lock().retain(|account, _| accounts.contains(account));
+        Ok(accounts)
     }
 
-    async fn analyze_running_of(
+    /// Adds an account's running images and returns the number of attempts.
+    pub(super) async fn analyze_running(
         &self,
         account: &AccountName,
-        used: &mut HashSet<Digest>,
-    ) -> Result<usize, Fault> {
+        memory: &mut Memory,
+    ) -> Result<u64, Fault> {
+        self.forget_replaced_reports(account)?;
         let RunningAnalysis { is_on, images_an_hour } = self.running_analysis(account)?;
         if !is_on {
-            // Keep the summaries for `running_references`.
-            let reports = self.shared.handle.read(|view| inventory::list(view, account))?;
-            used.extend(reports.iter().map(|report| report.document));
             return Ok(0);
         }
-        let names = self.running_names(account, used).await?;
+
+        let names = self.running_names(account).await?;
+        memory.failed.retain(|name, _| names.contains(name));
+        if names.is_empty() {
+            return Ok(0);
+        }
+
         let now = self.now();
         let resolved = self.resolve_names(account, names.clone()).await?.into_iter();
-        let missing: Vec<Name> =
-            resolved.filter(|(_, image)| image.is_none()).map(|(name, _)| name).collect();
-        let due: Vec<Name> = {
-            let mut memory = self.running.lock();
-            memory.failed.retain(|(owner, name), _| owner != account || names.contains(name));
-            let room = memory.room(account, images_an_hour, now).min(RUNNING_FOUND_MAX);
-            let due = missing.into_iter().filter(|name| memory.is_due(account, name, now));
-            due.take(room).collect()
-        };
-        let count = due.len();
+        let missing = resolved.filter(|(_, image)| image.is_none()).map(|(name, _)| name);
+        let room = memory.room(images_an_hour, now).min(RUNNING_FOUND_MAX);
+        let due: Vec<Name> = missing.filter(|name| memory.is_due(name, now)).take(room).collect();
+        let count = due.len() as u64;
+
         // Boxed individually, because the compiler cannot prove that a closure's futures are
         // `Send`.
-        let adding: Vec<_> =
-            due.into_iter().map(|name| self.add_running(account, name, &names).boxed()).collect();
+        let memory = Mutex::new(memory);
+        let add = |name| self.add_running(account, name, &names, &memory).boxed();
+        let adding: Vec<_> = due.into_iter().map(add).collect();
         let failures: Vec<Option<Unreadable>> =
             stream::iter(adding).buffer_unordered(RUNNING_REQUESTS_MAX).collect().await;
+
         let failures: Vec<Unreadable> = failures.into_iter().flatten().collect();
         if !failures.is_empty() {
             self.propose_running(Change::Unreadable(failures)).await?;
         }
         Ok(count)
+    }
+
+    fn forget_replaced_reports(&self, account: &AccountName) -> Result<(), StateError> {
+        let reports = self.shared.handle.read(|view| inventory::list(view, account))?;
+        let current: HashSet<Digest> = reports.iter().map(|report| report.document).collect();
+
+        if let Some(summaries) = self.summaries.lock().get_mut(account) {
+            summaries.retain(|digest, _| current.contains(digest));
+        }
+        Ok(())
     }
 
     /// Returns each name with the image of the account that it identifies, if any.
@@ -293,7 +295,6 @@ impl Watches {
     pub(super) async fn running_names(
         &self,
         account: &AccountName,
-        used: &mut HashSet<Digest>,
     ) -> Result<BTreeSet<Name>, Fault> {
         let since = self.shared.now().plus_ms(-INVENTORY_CURRENT_MS);
         let known = self.shared.handle.read(|view| inventory::list(view, account))?;
@@ -308,9 +309,9 @@ impl Watches {
             if part.last_seen < since || part.container_count == 0 {
                 continue;
             }
-            let found = self.reported(part.document, used).await?;
+            let found = self.reported(account, part.document).await?;
             let nodes = match (part.runtime, of_nodes.get(part.cluster.as_str()).copied()) {
-                (Runtime::Kubernetes, Some(digest)) => self.reported(digest, used).await?,
+                (Runtime::Kubernetes, Some(digest)) => self.reported(account, digest).await?,
                 (Runtime::Kubernetes, None) | (Runtime::Ecs, _) => Arc::default(),
             };
             found.name_images(&nodes.machines, &mut names);
@@ -325,11 +326,10 @@ impl Watches {
     /// Returns the summary of a stored report.
     async fn reported(
         &self,
+        account: &AccountName,
         digest: Digest,
-        used: &mut HashSet<Digest>,
     ) -> Result<Arc<ReportSummary>, Fault> {
-        used.insert(digest);
-        let known = self.running.lock().documents.get(&digest).cloned();
+        let known = self.summaries.lock().get(account).and_then(|it| it.get(&digest).cloned());
         if let Some(found) = known {
             return Ok(found);
         }
@@ -342,7 +342,11 @@ impl Watches {
             )
         })?;
         let found = Arc::new(ReportSummary::new(read));
-        self.running.lock().documents.insert(digest, Arc::clone(&found));
+        self.summaries
+            .lock()
+            .entry(account.clone())
+            .or_default()
+            .insert(digest, Arc::clone(&found));
         Ok(found)
     }
 
@@ -381,10 +385,11 @@ impl Watches {
         account: &AccountName,
         name: Name,
         all: &BTreeSet<Name>,
+        memory: &Mutex<&mut Memory>,
     ) -> Option<Unreadable> {
         let added = self.try_running(account, &name, all).await;
         let found = added.and_then(|()| self.is_running_known(account, &name));
-        let fault = self.running.lock().note(account, &name, found, self.now())?;
+        let fault = memory.lock().note(&name, found, self.now())?;
         Some(Unreadable {
             account: account.clone(),
             image: name.image_tag,
@@ -482,46 +487,46 @@ mod tests {
 
     #[test]
     fn an_image_that_is_added_and_not_found_is_left_alone_for_a_while() {
-        let (mut memory, account) = (Memory::default(), AccountName("a".into()));
+        let mut memory = Memory::default();
         let one = name("a", "");
-        assert_eq!(memory.note(&account, &one, Ok(false), 0), None);
-        assert!(!memory.is_due(&account, &one, RUNNING_RETRY_MIN_MS));
-        assert_eq!(memory.note(&account, &one, Ok(true), 0), None);
-        assert!(memory.is_due(&account, &one, 0));
-        assert_eq!(memory.room(&account, 5, 0), 3, "both were added");
+        assert_eq!(memory.note(&one, Ok(false), 0), None);
+        assert!(!memory.is_due(&one, RUNNING_RETRY_MIN_MS));
+        assert_eq!(memory.note(&one, Ok(true), 0), None);
+        assert!(memory.is_due(&one, 0));
+        assert_eq!(memory.room(5, 0), 3, "both were added");
     }
 
     #[test]
     fn the_hourly_limit_applies_and_failures_are_reported_once() {
-        let (mut memory, account) = (Memory::default(), AccountName("a".into()));
-        assert_eq!(memory.room(&account, 5, HOUR_MS), 5);
-        memory.spent.get_mut(&account).unwrap().count = 4;
-        assert_eq!(memory.room(&account, 5, HOUR_MS + 1), 1);
-        assert_eq!(memory.room(&account, 3, HOUR_MS + 1), 0, "it was lowered");
-        assert_eq!(memory.room(&account, 5, 2 * HOUR_MS), 5);
+        let mut memory = Memory::default();
+        assert_eq!(memory.room(5, HOUR_MS), 5);
+        memory.spent.count = 4;
+        assert_eq!(memory.room(5, HOUR_MS + 1), 1);
+        assert_eq!(memory.room(3, HOUR_MS + 1), 0, "it was lowered");
+        assert_eq!(memory.room(5, 2 * HOUR_MS), 5);
 
         let (lasting, passing) = (Fault::permanent("a", 404, "a"), Fault::transient("b", 503, "b"));
         let (one, other) = (name("a", ""), name("b", ""));
-        assert!(memory.is_due(&account, &one, 0));
-        let observed = [0, 1, 2].map(|now| memory.fail(&account, &one, &lasting, now));
+        assert!(memory.is_due(&one, 0));
+        let observed = [0, 1, 2].map(|now| memory.fail(&one, &lasting, now));
         assert_eq!(observed, [true, false, false]);
-        assert!(!memory.is_due(&account, &one, 60_000), "it is left alone for a while");
-        assert!(memory.is_due(&account, &one, RUNNING_RETRY_MAX_MS + 2));
-        let observed = (0..6).filter(|now| memory.fail(&account, &other, &passing, *now)).count();
+        assert!(!memory.is_due(&one, 60_000), "it is left alone for a while");
+        assert!(memory.is_due(&one, RUNNING_RETRY_MAX_MS + 2));
+        let observed = (0..6).filter(|now| memory.fail(&other, &passing, *now)).count();
         assert_eq!(observed, 1, "a registry that restarts is none");
     }
 
     #[test]
     fn budget_and_retries_recover_after_a_clock_correction() {
-        let (mut memory, account) = (Memory::default(), AccountName::from("a"));
+        let mut memory = Memory::default();
         let (image_tag, image_digest) = ("q.io/app:1".to_owned(), String::new());
         let name = Name { image_tag, image_digest, platform: None };
         let jumped = 100_000 * HOUR_MS;
-        memory.spent.insert(account.clone(), HourlyUsage { since: jumped, count: 5 });
-        memory.fail(&account, &name, &Fault::transient("timeout", 504, "timeout"), jumped);
-        assert_eq!(memory.room(&account, 5, jumped), 0);
-        assert!(!memory.is_due(&account, &name, jumped));
-        assert_eq!(memory.room(&account, 5, 0), 5);
-        assert!(memory.is_due(&account, &name, 0));
+        memory.spent = HourlyUsage { since: jumped, count: 5 };
+        memory.fail(&name, &Fault::transient("timeout", 504, "timeout"), jumped);
+        assert_eq!(memory.room(5, jumped), 0);
+        assert!(!memory.is_due(&name, jumped));
+        assert_eq!(memory.room(5, 0), 5);
+        assert!(memory.is_due(&name, 0));
     }
 }

@@ -88,11 +88,19 @@ async fn images_are_archived_when_they_are_old_and_deleted_when_that_is_long_ago
     analyze(&world, "old").await;
     pass(&world, 31 * DAY_MS).await;
     analyze(&world, "new").await;
-    assert_eq!((archives.round().await.unwrap(), left()), (1, (1, 1)));
+    assert_eq!((archives.round(&"admin".into()).await.unwrap(), left()), (1, (1, 1)));
     pass(&world, 30 * DAY_MS).await;
-    assert_eq!((archives.round().await.unwrap(), left()), (0, (1, 1)), "not a day too soon");
+    assert_eq!(
+        (archives.round(&"admin".into()).await.unwrap(), left()),
+        (0, (1, 1)),
+        "not a day too soon"
+    );
     pass(&world, 31 * DAY_MS).await;
-    assert_eq!((archives.round().await.unwrap(), left()), (2, (0, 1)), "one each way");
+    assert_eq!(
+        (archives.round(&"admin".into()).await.unwrap(), left()),
+        (2, (0, 1)),
+        "one each way"
+    );
 }
 
 #[tokio::test]
@@ -108,13 +116,21 @@ async fn a_clock_ten_years_ahead_archives_and_deletes_nothing() {
         world.shared.propose(command).await.unwrap();
         analyze(&world, "image").await;
         world.forward(3_650 * DAY_MS);
-        assert_eq!(archives.round().await.unwrap(), 0, "before the first round of pruning");
+        assert_eq!(
+            archives.round(&"admin".into()).await.unwrap(),
+            0,
+            "before the first round of pruning"
+        );
         run_rounds(&world, 8).await;
-        assert_eq!(archives.round().await.unwrap(), 0, "after 80 minutes");
+        assert_eq!(archives.round(&"admin".into()).await.unwrap(), 0, "after 80 minutes");
         world.forward(-3_650 * DAY_MS);
         run_rounds(&world, 1).await;
-        assert_eq!(archives.round().await.unwrap(), 0, "after the correction");
+        assert_eq!(archives.round(&"admin".into()).await.unwrap(), 0, "after the correction");
         pass(&world, 401 * DAY_MS).await;
-        assert_eq!(archives.round().await.unwrap(), 1, "when the image is really old");
+        assert_eq!(
+            archives.round(&"admin".into()).await.unwrap(),
+            1,
+            "when the image is really old"
+        );
     }
 }

@@ -1,6 +1,6 @@
 use crate::work::{Script, Waits, pool};
 use crate::world::{PACE, World};
-use kedge_actors::runtime::lease_watch::LeaseWatch;
+use kedge_actors::analyzers::lease_watch::{self, LeaseWatch};
 use kedge_model::command::{Command, Response};
 use kedge_model::job::{Job, JobKind, JobState};
 use kedge_model::rejection::RejectionCode;
@@ -13,7 +13,7 @@ use tokio::time::Instant;
 const HOUR_MS: i64 = 3_600_000;
 const DAY_MS: i64 = 24 * HOUR_MS;
 
-async fn watch(world: &World) -> ActorRef<kedge_actors::runtime::lease_watch::Tick> {
+async fn watch(world: &World) -> ActorRef<lease_watch::Message> {
     let arguments = (Arc::clone(&world.shared), world.duty.subscribe());
     LeaseWatch::spawn(None, LeaseWatch, arguments).await.unwrap().0
 }

@@ -2,9 +2,9 @@
 
 use crate::work::{Script, Waits};
 use crate::world::{PACE, bootstrap, image, shared, until};
+use kedge_actors::analyzers::lease_watch::LeaseWatch;
 use kedge_actors::checks::matcher::Matcher;
 use kedge_actors::runtime::duty::Duty;
-use kedge_actors::runtime::lease_watch::LeaseWatch;
 use kedge_actors::runtime::pool::{Arguments, Pool};
 use kedge_actors::runtime::shared::Shared;
 use kedge_cluster::{ClusterId, Identity};

@@ -325,12 +325,6 @@ impl PeerBlobs {
         }
     }
 
-    /// Starts repair and scrub, which run until [`PeerBlobs::stop`]. Call once.
-    pub fn begin_upkeep(&self, references: Arc<dyn References>) {
-        self.inner.tasks.spawn(self.clone().repair_loop(references));
-        self.inner.tasks.spawn(self.clone().scrub_loop());
-    }
-
     /// Stops all background tasks and waits for them.
     pub async fn stop(&self) {
         self.inner.tasks.end().await;

@@ -7,18 +7,14 @@ use super::repair::CollectError;
 use crate::blocking::blocking;
 
 impl PeerBlobs {
-    /// Starts packing, which runs until [`PeerBlobs::stop`]. Call once. Unlike repair, it is also
-    /// needed on workers, whose packs would otherwise never be deleted.
-    pub(crate) fn begin_packing(&self) {
-        let blobs = self.clone();
-        self.inner.tasks.spawn(async move {
-            loop {
-                tokio::time::sleep(PACK_INTERVAL).await;
-                if let Err(error) = blobs.pack().await {
-                    tracing::warn!(%error, "failed to pack blobs");
-                }
+    /// Runs packing until the future is dropped.
+    pub async fn pack_loop(self) {
+        loop {
+            tokio::time::sleep(PACK_INTERVAL).await;
+            if let Err(error) = self.pack().await {
+                tracing::warn!(%error, "failed to pack blobs");
             }
-        });
+        }
     }
 
     async fn pack(&self) -> Result<(), CollectError> {

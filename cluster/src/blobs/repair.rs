@@ -76,8 +76,8 @@ struct Survey {
 }
 
 impl PeerBlobs {
-    /// Runs repair until the node stops.
-    pub(super) async fn repair_loop(self, references: Arc<dyn References>) {
+    /// Runs repair until the future is dropped.
+    pub async fn repair_loop(self, references: Arc<dyn References>) {
         let mut members = self.inner.members.subscribe();
         loop {
             let pause = match self.repair(&references).await {

@@ -23,8 +23,8 @@ pub(super) enum Condition {
 }
 
 impl PeerBlobs {
-    /// Runs scrubs until the node stops.
-    pub(super) async fn scrub_loop(self) {
+    /// Runs scrubs until the future is dropped.
+    pub async fn scrub_loop(self) {
         // Start at a random digest, so that a node that never completes a pass still covers every
         // blob eventually.
         let mut random = [0; 32];

@@ -8,7 +8,6 @@ use crate::error::AppError;
 use crate::limits::{LISTS_READ_MAX, UPLOADS_MAX};
 use crate::options::Options;
 use crate::{access, activity, blocking, findings, reporting, runtime, system, upload};
-use futures::future::BoxFuture;
 use kedge_actors::system::System;
 use kedge_actors::watches::Defaults;
 use kedge_artifact::image::Platform;
@@ -18,9 +17,7 @@ use kedge_model::tokens::AccountName;
 use kedge_state::account::{self, AccountKey};
 use std::ops::Deref;
 use std::sync::{Arc, Weak};
-use std::time::Duration;
 use tokio::sync::Semaphore;
-use tokio::time::MissedTickBehavior;
 
 /// A handle to the running node. Cheap to clone.
 #[derive(Clone)]
@@ -46,6 +43,7 @@ pub struct Shared {
 }
 
 /// A handle for background tasks, which must not keep the node alive.
+#[derive(Clone)]
 pub(crate) struct WeakContext(Weak<Shared>);
 
 impl WeakContext {
@@ -132,19 +130,5 @@ impl Context {
 
     pub(crate) fn downgrade(&self) -> WeakContext {
         WeakContext(Arc::downgrade(&self.0))
-    }
-
-    /// Runs `task` now and then at every `interval`, until the context is dropped.
-    pub(crate) fn every(&self, interval: Duration, task: fn(&Self) -> BoxFuture<'_, ()>) {
-        let weak = self.downgrade();
-        kedge_task::spawn(async move {
-            let mut ticks = tokio::time::interval(interval);
-            ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-            loop {
-                ticks.tick().await;
-                let Some(cx) = weak.upgrade() else { return };
-                task(&cx).await;
-            }
-        });
     }
 }

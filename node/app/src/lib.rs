@@ -32,6 +32,7 @@ mod callers;
 mod cursor;
 mod propose;
 pub mod repeat;
+mod tasks;
 mod text;
 pub mod upload;
 
@@ -51,8 +52,8 @@ use crate::handler::Handler;
 use crate::options::Options;
 use kedge_actors::system::System;
 
-/// Creates the context and starts the areas' background tasks. They end after the last clone of the
-/// context is dropped. Must be called inside a Tokio runtime.
+/// Creates the context and adds the areas' background tasks to the supervision tree. Must be called
+/// inside a Tokio runtime.
 ///
 /// # Errors
 /// Fails if an option is invalid or the operating system provides no random bytes.
@@ -66,6 +67,19 @@ pub fn start(system: System, options: Options) -> Result<Context, AppError> {
     runtime::start(&cx);
     findings::start(&cx);
     Ok(cx)
+}
+
+/// Writes the queued audit records and admission decisions. Call this after the last request.
+pub async fn flush(cx: &Context) {
+    let queues = async {
+        let audit = access::flush(cx).await;
+        audit.and(runtime::flush(cx).await)
+    };
+    match tokio::time::timeout(limits::FINAL_FLUSH_TIMEOUT, queues).await {
+        Ok(Ok(())) => {}
+        Ok(Err(error)) => tracing::warn!(%error, "failed to write queued records before stopping"),
+        Err(_) => tracing::warn!("timed out writing queued records before stopping"),
+    }
 }
 
 /// Returns the handler of every operation.

@@ -54,6 +54,10 @@ pub const KNOWN_SOURCE_TTL: Duration = Duration::from_secs(24 * 3_600);
 
 /// How often a node writes the last-used times of API keys and sessions.
 pub const USAGE_FLUSH_INTERVAL: Duration = Duration::from_secs(5);
+/// Restarts of one actor within an hour that `doctor` reports.
+pub const REPEATED_RESTARTS_MIN: u64 = 3;
+/// How long a stopping node waits for a quorum to accept its queued records.
+pub const FINAL_FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 /// Minimum interval between updates of one key's last-used time, to avoid a write per request.
 pub const KEY_USAGE_REPORT_INTERVAL: Duration = Duration::from_secs(600);
 /// Minimum interval between updates of one session's last-used time.

@@ -161,6 +161,20 @@ async fn a_drill_serves_the_data_and_runs_only_local_tasks() {
     let drill = start_restored(&mut node, true).await;
     assert_eq!(node.client_of(&drill).get(&path).await.json(), before);
     let tasks: Vec<&str> = drill.system().tasks().status().iter().map(|task| task.name).collect();
-    assert_eq!(tasks, ["count_findings", "index_images"]);
+    let local_tasks = [
+        "follow_changes",
+        "index_images",
+        "count_findings",
+        "repair_blobs",
+        "scrub_blobs",
+        "pack_blobs",
+        "requeue_jobs",
+        "publish_status",
+        "run_reports",
+        "record_changes",
+        "flush_audit",
+        "record_admissions",
+    ];
+    assert_eq!(tasks, local_tasks);
     drill.stop().await.unwrap();
 }

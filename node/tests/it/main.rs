@@ -48,6 +48,7 @@ mod search;
 mod secrets;
 mod signatures;
 mod stream;
+mod supervision;
 mod tags;
 mod tls;
 mod version;

@@ -4,14 +4,14 @@ use super::{BuildStatus, PlannedBuild};
 use crate::checks::names::ImageNames;
 use crate::estate::{Estate, off_thread};
 use crate::limits::BUILDS_PAUSE_FACTOR;
+use crate::runtime::cost::Cost;
 use crate::runtime::fault::Fault;
 use kedge_artifact::digest::Digest;
-use kedge_model::account::AccountState;
 use kedge_model::build::{Change, LEVEL, Replacement};
 use kedge_model::limits::BUILDS_MARKED_MAX;
 use kedge_model::tokens::AccountName;
 use kedge_state::row::StateError;
-use kedge_state::{account, build, image, version};
+use kedge_state::{build, image, version};
 use kedge_storage::keyspaces::Keyspace;
 use kedge_storage::kv::View;
 use std::collections::HashSet;
@@ -30,20 +30,24 @@ const INPUTS: [Keyspace; 9] = [
     Keyspace::Supersessions,
 ];
 
-/// Lets the periodic task skip the runs that cannot change anything.
+/// An account's state between runs, which lets the task skip runs that cannot change anything.
 #[derive(Default)]
-pub(in crate::estate) struct Progress {
+pub(crate) struct Progress {
     revisions: Option<Vec<u64>>,
     /// The table learns of an entry shortly after it is applied, so one run is not enough.
     is_confirmed: bool,
     paused_until: Option<Instant>,
+    cost: Cost,
 }
 
 impl Estate {
-    /// Updates the marks of all accounts. Returns the number of changed images.
-    pub(crate) async fn mark_all_builds(&self) -> Result<u64, Fault> {
+    /// Updates an account's marks if their inputs have changed. Returns the number of changed images.
+    pub(crate) async fn mark_builds_if_changed(
+        &self,
+        account: &AccountName,
+        progress: &mut Progress,
+    ) -> Result<u64, Fault> {
         let handle = &self.indexer.shared.handle;
-        let mut progress = self.build_progress.lock().await;
         let started = Instant::now();
 
         let revisions: Option<Vec<u64>> = INPUTS.iter().map(|it| handle.revision(*it)).collect();
@@ -53,18 +57,14 @@ impl Estate {
             return Ok(0);
         }
 
-        // A failure in one account must not stop the others.
-        let mut results = Vec::new();
-        for account in handle.read(account::list)? {
-            if account.state == AccountState::Enabled {
-                results.push(self.mark_builds(&account.name).await);
-            }
-        }
+        progress.is_confirmed = false;
+        let marked = self.mark_builds(account).await?;
 
-        let is_complete = results.iter().all(|result| matches!(result, Ok(Some(_))));
-        let paused_until = Some(Instant::now() + started.elapsed() * BUILDS_PAUSE_FACTOR);
-        *progress = Progress { revisions, is_confirmed: is_unchanged && is_complete, paused_until };
-        results.into_iter().map(|result| Ok(result?.unwrap_or(0))).sum()
+        let total_cost = progress.cost.update(&self.marking_cost, started.elapsed());
+        progress.paused_until = Some(Instant::now() + total_cost * BUILDS_PAUSE_FACTOR);
+        progress.is_confirmed = is_unchanged && marked.is_some();
+        progress.revisions = revisions;
+        Ok(marked.unwrap_or(0))
     }
 
     /// Updates the marks of one account. Returns the number of changed images, or `None` while the

@@ -7,8 +7,6 @@ mod lines;
 mod marks;
 mod protection;
 
-pub(super) use marks::Progress;
-
 use super::finding_list::{Asset, DatedImage};
 use super::{Estate, off_thread};
 use crate::archives::running;

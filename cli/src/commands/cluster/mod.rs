@@ -1,8 +1,10 @@
 //! `kedgectl cluster`: inspects and administers a Raft cluster of nodes.
 //!
 //! `status` reports health and quorum, `token` creates join tokens for new nodes, and `members`
-//! changes existing nodes. `workers` covers remote workers, which are not nodes.
+//! changes existing nodes. `workers` covers remote workers, which are not nodes. `actors` shows
+//! the background work of each node.
 
+mod actors;
 mod members;
 mod status;
 mod token;
@@ -19,6 +21,7 @@ use kedge_api::kedge::cluster::NodeRole;
 #[command(after_help = NOTES)]
 pub(crate) enum ClusterCommand {
     Status(status::StatusArgs),
+    Actors(actors::ActorsArgs),
     /// List cluster members, with removed nodes last
     Members(ListOutput),
     /// Show the current leader
@@ -81,6 +84,7 @@ pub(crate) const fn role_word(role: NodeRole) -> &'static str {
 pub(crate) async fn run(session: &Session, command: ClusterCommand) -> Result<Exit, Failure> {
     match command {
         ClusterCommand::Status(args) => return status::status(session, &args).await,
+        ClusterCommand::Actors(args) => return actors::list(session, args).await,
         ClusterCommand::Leader(output) => status::leader(session, &output).await?,
         ClusterCommand::Members(output) => members::list(session, &output).await?,
         ClusterCommand::Token(command) => token::run(session, command).await?,

@@ -76,7 +76,7 @@ async fn each_blob_of_a_batch_goes_to_its_own_nodes() {
 async fn batches_and_packs_wait_for_the_upgrade() {
     let world = World::new(2);
     let (node, contents) = (world.node(ONE), documents(&world, LOOSE_BLOBS_MAX + 1, 8));
-    node.begin_packing();
+    node.inner.tasks.spawn(node.clone().pack_loop());
     node.put_all(contents.clone()).await.unwrap();
     node.local().remove(&BlobDigest::of(&contents[0])).unwrap();
     node.repair(&world.references()).await.unwrap();

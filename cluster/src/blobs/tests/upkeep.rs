@@ -7,8 +7,13 @@ use kedge_storage::blobs::BlobDigest;
 
 use super::world::{World, content, until};
 use crate::blobs::limits::SCAN_BLOBS_PER_INTERVAL;
-use crate::blobs::{CollectError, Members, ReferencedBlobs, referenced_blobs};
+use crate::blobs::{CollectError, Members, PeerBlobs, ReferencedBlobs, referenced_blobs};
 use crate::limits::PIECE_BYTES_MAX;
+
+fn begin_upkeep(node: &PeerBlobs, world: &World) {
+    node.inner.tasks.spawn(node.clone().repair_loop(world.references()));
+    node.inner.tasks.spawn(node.clone().scrub_loop());
+}
 
 const ONE: NodeId = NodeId(1);
 const TWO: NodeId = NodeId(2);
@@ -40,7 +45,7 @@ async fn a_peer_that_lost_everything_gets_it_back() {
     }
     // An unreferenced blob on another node must not be fetched.
     world.node(ONE).local().put(b"unnamed").unwrap();
-    node.begin_upkeep(world.references());
+    begin_upkeep(&node, &world);
     until("it has all of them", || node.status().repaired_total == 20).await;
     assert!(digests.iter().all(|digest| node.local().get(digest).is_ok()));
     let status = node.status();
@@ -58,7 +63,7 @@ async fn repair_goes_on_when_holders_come_back() {
     });
     world.faults().dead = [ONE, THREE].into();
     let node = world.node(TWO);
-    node.begin_upkeep(world.references());
+    begin_upkeep(&node, &world);
     until("it has tried", || node.status().last_repair_ms.is_some()).await;
     assert_eq!((node.status().missing_count, node.status().lost_count), (3, 0));
     world.faults().dead.clear();
@@ -253,7 +258,7 @@ async fn a_scrub_finds_damage_and_replaces_it() {
     for digest in [digests[3], digests[10]] {
         world.damage(TWO, &digest);
     }
-    node.begin_upkeep(world.references());
+    begin_upkeep(&node, &world);
     until("upkeep has begun", || node.status().last_repair_ms.is_some()).await;
     // The first scrub is delayed after startup.
     assert_eq!(node.status().scrubbed_total, 0);
@@ -288,7 +293,7 @@ async fn a_scrub_alone_sets_damage_aside() {
 async fn no_task_runs_after_stop() {
     let world = World::new(3);
     let node = world.node(ONE);
-    node.begin_upkeep(world.references());
+    begin_upkeep(&node, &world);
     world.faults().hung.extend([TWO, THREE]);
     let other = node.clone();
     let put = tokio::spawn(async move { other.put(b"result".to_vec()).await });

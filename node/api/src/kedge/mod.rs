@@ -1,6 +1,7 @@
 //! kedge's native API, under `/kedge/v1`. It covers features and fields that the contract lacks.
 //! Each submodule declares the routes and bodies of one resource.
 
+pub mod actors;
 pub mod admission;
 pub mod alerts;
 pub mod analyzers;
@@ -94,6 +95,7 @@ join_operations!(
     audit,
     repositories,
     registries,
+    actors,
     admission,
     running,
     archives,

@@ -250,33 +250,35 @@ pub(crate) async fn record_action(cx: &Context, caller: &Identity, subject: &str
     // The write runs in its own task, so that the timeout cannot cancel it and lose records.
     let cx = cx.clone();
     let write = kedge_task::spawn(async move { flush_queue(&cx).await });
-    if tokio::time::timeout(AUDIT_WRITE_WAIT, write).await.is_err() {
+    if !matches!(tokio::time::timeout(AUDIT_WRITE_WAIT, write).await, Ok(Ok(Ok(())))) {
         tracing::warn!(user = caller.user, subject, "audit record is delayed");
     }
 }
 
 /// Writes a batch of the queued records.
-pub(super) async fn flush_queue(cx: &Context) {
-    let Ok(level) = cx.handle().read(version::level) else { return };
+pub(super) async fn flush_queue(cx: &Context) -> Result<(), AppError> {
+    let level = cx.handle().read(version::level)?;
     let batch: Vec<(Attempt, String)> = {
         let mut queue = cx.access.audit_queue.0.lock();
         let count = queue.pending.len().min(ATTEMPTS_MAX);
         queue.pending.drain(..count).collect()
     };
     if batch.is_empty() || level < audit::LEVEL {
-        return;
+        return Ok(());
     }
+
     let change = match level >= RETENTION_SINCE {
         true => audit::Change::Record(batch.clone()),
         false => audit::Change::Refused(batch.iter().map(|(attempt, _)| attempt.clone()).collect()),
     };
     if let Err(error) = cx.handle().propose(Caller::Node(cx.system().node()), change.into()).await {
-        tracing::debug!(%error, "failed to write audit records, retrying");
         let mut queue = cx.access.audit_queue.0.lock();
         for record in batch.into_iter().rev() {
             queue.pending.push_front(record);
         }
+        return Err(error.into());
     }
+    Ok(())
 }
 
 #[cfg(test)]

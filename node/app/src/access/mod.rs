@@ -31,6 +31,9 @@ use crate::Context;
 use crate::error::AppError;
 use crate::handler::Handler;
 use crate::limits::USAGE_FLUSH_INTERVAL;
+use crate::tasks;
+use kedge_actors::runtime::periodic::{RunsOn, Schedule, Task};
+use kedge_actors::tree::Group;
 
 pub(crate) struct State {
     passwords: passwords::Passwords,
@@ -51,13 +54,22 @@ impl State {
 }
 
 pub(crate) fn start(cx: &Context) {
-    cx.every(USAGE_FLUSH_INTERVAL, |cx| {
-        Box::pin(async move {
-            keys::flush_usage(cx).await;
-            sessions::flush_usage(cx).await;
-            audit::flush_queue(cx).await;
-        })
-    });
+    let task = Task {
+        name: "flush_audit",
+        schedule: Schedule::Every(USAGE_FLUSH_INTERVAL),
+        runs_on: RunsOn::AllNodes,
+        failure: "failed to write audit records, retrying",
+        work: tasks::single(cx, |cx| Box::pin(flush(cx))),
+    };
+    cx.system().tree().add(Group::Accounts, task);
+}
+
+/// Writes the queued audit records, and the times at which API keys and sessions were used.
+pub(crate) async fn flush(cx: &Context) -> Result<(), AppError> {
+    let audited = audit::flush_queue(cx).await;
+    keys::flush_usage(cx).await;
+    sessions::flush_usage(cx).await;
+    audited
 }
 
 pub(crate) fn handlers() -> Vec<Handler> {

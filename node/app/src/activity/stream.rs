@@ -17,6 +17,7 @@ use crate::access::credentials::login;
 use crate::access::logins::{self, Credentials};
 use crate::access::{authentication, sessions};
 use crate::assets::images::anchore::analysis_status;
+use crate::context::WeakContext;
 use crate::error::AppError;
 use crate::handler::{Handlers, Request, Response};
 use crate::identity::{Identity, Need};
@@ -27,6 +28,8 @@ use crate::system::jobs::kedge::job;
 use crate::system::probes;
 use bytes::Bytes;
 use http::HeaderName;
+use kedge_actors::runtime::periodic::{RunsOn, Schedule, Task, Work};
+use kedge_actors::tree::Group;
 use kedge_api::kedge::stream::{
     AnalysisNews, ImageNews, JobNews, LayerNews, Operations, StreamEvents, StreamQuery,
 };
@@ -45,6 +48,7 @@ use serde::Serialize;
 use std::collections::{HashMap, VecDeque};
 use std::net::IpAddr;
 use std::sync::Arc;
+use tokio::sync::broadcast;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -148,6 +152,8 @@ pub(crate) struct Journal {
     /// The total number of entries ever added. An update wakes all streams.
     count: watch::Sender<u64>,
     streams: Streams,
+    /// The subscription for the task's first run, which has all changes since startup.
+    first_subscription: Mutex<Option<broadcast::Receiver<Change>>>,
 }
 
 #[derive(Default)]
@@ -163,7 +169,12 @@ struct Buffer {
 
 impl Default for Journal {
     fn default() -> Self {
-        Self { buffer: Mutex::default(), count: watch::Sender::new(0), streams: Streams::default() }
+        Self {
+            buffer: Mutex::default(),
+            count: watch::Sender::new(0),
+            streams: Streams::default(),
+            first_subscription: Mutex::default(),
+        }
     }
 }
 
@@ -218,30 +229,64 @@ impl Journal {
     }
 }
 
-/// Starts a task that records changes in the journal until the context is dropped.
+/// Starts the task that records changes in the journal.
 pub(crate) fn start(cx: &Context) {
-    let weak = cx.downgrade();
-    let handle = cx.system().handle();
+    let journal = &cx.activity.journal;
     // Subscribe before reading the index, so that no change after that index is lost.
-    let mut changes = handle.changes();
-    let applied = handle.metrics().applied_index.unwrap_or_default();
-    cx.activity.journal.buffer.lock().first_index = applied + 1;
-    kedge_task::spawn(async move {
-        let mut last = applied;
-        loop {
-            let change = changes.recv().await;
-            let Some(cx) = weak.upgrade() else { return };
-            let (index, entry) = match change {
-                Ok(Change { index, event }) => (index, to_entry(cx.system().handle(), event)),
-                Err(RecvError::Lagged(_)) => (last, Some(Entry::Missed)),
-                Err(RecvError::Closed) => return,
-            };
-            last = last.max(index);
-            if let Some(entry) = entry {
-                cx.activity.journal.add(index, entry);
-            }
+    *journal.first_subscription.lock() = Some(cx.handle().changes());
+    journal.buffer.lock().first_index = applied_index(cx) + 1;
+
+    let task = Task {
+        name: "record_changes",
+        schedule: Schedule::Once,
+        runs_on: RunsOn::AllNodes,
+        failure: "failed to record changes for event streams",
+        work: Work::single(&cx.downgrade(), |weak| {
+            Box::pin(async {
+                record_changes(weak).await;
+                Ok(0)
+            })
+        }),
+    };
+    cx.system().tree().add(Group::Maintenance, task);
+}
+
+fn applied_index(cx: &Context) -> u64 {
+    cx.handle().metrics().applied_index.unwrap_or_default()
+}
+
+/// Returns a subscription, and the index of the last change before it.
+fn subscribe(cx: &Context) -> (broadcast::Receiver<Change>, u64) {
+    let journal = &cx.activity.journal;
+    let first_subscription = journal.first_subscription.lock().take();
+    if let Some(changes) = first_subscription {
+        return (changes, journal.buffer.lock().first_index - 1);
+    }
+
+    // The task was restarted, and changes may have happened in the meantime.
+    let changes = cx.handle().changes();
+    let index = applied_index(cx);
+    journal.add(index, Entry::Missed);
+    (changes, index)
+}
+
+/// Runs until the context is dropped.
+async fn record_changes(weak: &WeakContext) {
+    let Some((mut changes, mut last)) = weak.upgrade().map(|cx| subscribe(&cx)) else { return };
+    loop {
+        let change = changes.recv().await;
+        let Some(cx) = weak.upgrade() else { return };
+        let (index, entry) = match change {
+            Ok(Change { index, event }) => (index, to_entry(cx.handle(), event)),
+            Err(RecvError::Lagged(_)) => (last, Some(Entry::Missed)),
+            Err(RecvError::Closed) => return,
+        };
+
+        last = last.max(index);
+        if let Some(entry) = entry {
+            cx.activity.journal.add(index, entry);
         }
-    });
+    }
 }
 
 fn to_entry(handle: &Handle, event: Option<Event>) -> Option<Entry> {

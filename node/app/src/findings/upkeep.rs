@@ -9,15 +9,17 @@ use super::tickets;
 use crate::Context;
 use crate::error::AppError;
 use crate::limits::{BROKEN_VIEW_INTERVAL, TRIAGE_INTERVAL, TRIAGE_PAUSE_FACTOR, TRIAGE_PAUSE_MAX};
+use crate::tasks;
 use kedge_actors::estate::finding_list::{FindingQuery, Novelty, SightingChanges};
+use kedge_actors::runtime::periodic::{RunsOn, Schedule, Task};
+use kedge_actors::tree::Group;
 use kedge_api::kedge::decisions::Selection;
-use kedge_model::account::AccountState;
 use kedge_model::first_seen::Update;
 use kedge_model::limits::{SIGHTING_UPDATES_MAX, SIGHTINGS_PER_PAGE, TOPIC_RESOURCES_MAX};
 use kedge_model::tokens::{AccountName, Caller};
 use kedge_model::triage::{LEVEL, NEW_FINDINGS_EVENT, Notice, SavedView};
 use kedge_model::{first_seen, triage};
-use kedge_state::{account, ledger, team, version};
+use kedge_state::{ledger, team, version};
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -29,50 +31,52 @@ const COMMAND_BYTES: usize = 48 * 1024;
 
 #[derive(Default)]
 pub(crate) struct State {
-    /// When each account's findings may be compared again.
-    next_runs: Mutex<HashMap<AccountName, Instant>>,
     /// When each saved view was last reported as broken.
     broken_views: Mutex<HashMap<(AccountName, String), Instant>>,
 }
 
 pub(crate) fn start(cx: &Context) {
-    cx.every(TRIAGE_INTERVAL, |cx| {
-        Box::pin(async move {
-            if let Err(error) = run(cx).await {
-                tracing::warn!(%error, "failed to update triage data, retrying");
-            }
-        })
-    });
+    if cx.handle().is_drill() {
+        return;
+    }
+
+    let work = tasks::per_account(cx, |cx, account, next_run| Box::pin(run(cx, account, next_run)));
+    let task = Task {
+        name: "update_triage",
+        schedule: Schedule::NowAndEvery(TRIAGE_INTERVAL),
+        runs_on: RunsOn::Leader,
+        failure: "failed to update triage data, retrying",
+        work: work.pause_after_error(TRIAGE_PAUSE_MAX),
+    };
+    cx.system().tree().add(Group::Accounts, task);
 }
 
-async fn run(cx: &Context) -> Result<(), AppError> {
-    let duty = cx.system().duty();
-    let is_leader = duty.is_leader && duty.is_settled && !cx.handle().is_drill();
-    if !is_leader || cx.handle().read(version::level)? < LEVEL {
+/// `next_run` is the earliest time at which the account's findings may be compared again.
+async fn run(
+    cx: &Context,
+    account: &AccountName,
+    next_run: &mut Option<Instant>,
+) -> Result<(), AppError> {
+    let began = Instant::now();
+    if next_run.is_some_and(|next_run| began < next_run)
+        || cx.handle().read(version::level)? < LEVEL
+    {
         return Ok(());
     }
-    let accounts = cx.handle().read(account::list)?;
-    cx.findings.next_runs.lock().retain(|_, next| *next > Instant::now());
-    for account in accounts.into_iter().filter(|it| it.state == AccountState::Enabled) {
-        let (account, began) = (account.name, Instant::now());
-        if cx.findings.next_runs.lock().contains_key(&account) {
-            continue;
-        }
-        // A failure in one account or step must not stop the others.
-        let recorded = record_sightings(cx, &account).await;
-        if recorded.is_err() {
-            cx.system().estate().reset_sightings(&account).await;
-        }
-        let followed = follow_findings(cx, &account).await;
-        let pause = match recorded.and(followed) {
-            Ok(()) => (began.elapsed() * TRIAGE_PAUSE_FACTOR).min(TRIAGE_PAUSE_MAX),
-            Err(error) => {
-                tracing::warn!(%account, %error, "failed to update triage data, retrying");
-                TRIAGE_PAUSE_MAX
-            }
-        };
-        cx.findings.next_runs.lock().insert(account, Instant::now() + pause);
+
+    // The table remembers which changes it has returned. After a failure or a panic, or under
+    // another leader, those may not have been stored.
+    if next_run.take().is_none() {
+        cx.system().estate().reset_sightings(account).await;
     }
+
+    // A failure in one step must not stop the other.
+    let recorded = record_sightings(cx, account).await;
+    let followed = follow_findings(cx, account).await;
+    recorded.and(followed)?;
+
+    let pause = (began.elapsed() * TRIAGE_PAUSE_FACTOR).min(TRIAGE_PAUSE_MAX);
+    *next_run = Some(Instant::now() + pause);
     Ok(())
 }
 

@@ -25,6 +25,7 @@ mod webhooks;
 mod workload;
 mod written_tag;
 
+pub(crate) use decisions::flush;
 pub(super) use decisions::start;
 pub(crate) use webhooks::check_policy_unused;
 

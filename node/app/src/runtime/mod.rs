@@ -6,6 +6,8 @@ mod integrations;
 pub(crate) mod inventory;
 mod workloads;
 
+pub(crate) use admission::flush;
+
 use crate::Context;
 use crate::handler::Handler;
 

@@ -3,6 +3,7 @@
 //! Each check is a function of `Facts`, which are read once. It reports a message and advice for
 //! each problem. `early` contains the checks for problems that have not caused an outage yet.
 
+mod actors;
 mod disk;
 mod documents;
 mod early;
@@ -23,7 +24,7 @@ use kedge_actors::feeds::age::FeedAge;
 use kedge_actors::feeds::driver::FeedDriver;
 use kedge_actors::feeds::statements::FeedStatements;
 use kedge_actors::limits::FEED_STALE_MS;
-use kedge_actors::runtime::periodic::TaskStatus;
+use kedge_api::kedge::actors::Actor;
 use kedge_artifact::time::Timestamp;
 use kedge_cluster::status::ClusterStatus;
 use kedge_model::feed::DriverReport;
@@ -94,7 +95,7 @@ struct Facts {
     drivers: Vec<FeedDriver>,
     reports: Vec<DriverReport>,
     parked_count: u64,
-    tasks: Vec<TaskStatus>,
+    actors: Vec<NodeResponse<Vec<Actor>>>,
     backups: Result<BackupStatus, String>,
     warnings: Arc<Warnings>,
     /// Expiry of the REST API certificate of each reachable node, in milliseconds since 1970.
@@ -108,7 +109,7 @@ type Report<'a> = &'a mut dyn FnMut(Level, String, &str);
 type Check = (&'static str, fn(&Facts, Report<'_>));
 
 /// Findings of the same level are listed in this order.
-const CHECKS: [Check; 13] = [
+const CHECKS: [Check; 14] = [
     ("quorum", quorum),
     ("nodes", nodes),
     ("disk", disk::check),
@@ -117,7 +118,8 @@ const CHECKS: [Check; 13] = [
     ("feeds", feeds),
     ("jobs", jobs),
     ("backups", backups),
-    ("tasks", tasks),
+    ("tasks", actors::failures),
+    ("actors", actors::restarts),
     ("clock", early::clock),
     ("certificates", early::certificates),
     ("keys", early::keys),
@@ -336,19 +338,6 @@ fn backups(facts: &Facts, report: Report<'_>) {
     }
 }
 
-fn tasks(facts: &Facts, report: Report<'_>) {
-    for task in facts.tasks.iter().filter(|task| task.is_here) {
-        if let Some(Err(fault)) = task.last.as_ref().map(|run| &run.result) {
-            let text = format!("{} failed: {}", task.name, fault.message);
-            report(
-                Level::Warn,
-                text,
-                "the task is retried automatically; check the log if the failure persists",
-            );
-        }
-    }
-}
-
 /// Queries only the reachable nodes, because the `nodes` check reports the others.
 async fn query_reachable<T: DeserializeOwned>(
     cx: &Context,
@@ -387,7 +376,7 @@ pub(crate) async fn diagnose(cx: &Context, caller: &Identity) -> Result<Vec<Find
         drivers: cx.system().feeds().drivers()?,
         reports: cx.handle().read(driver::reports)?,
         parked_count: parked.map(|(_, _, count)| count).sum(),
-        tasks: cx.system().tasks().status(),
+        actors: query_reachable(cx, &NodeQuery::Actors).await,
         backups,
         warnings: warnings::load(cx, false).await?,
         api_certificates: query_reachable(cx, &NodeQuery::ApiCertificate).await,
@@ -446,7 +435,7 @@ mod tests {
             drivers: Vec::new(),
             reports: Vec::new(),
             parked_count: 0,
-            tasks: Vec::new(),
+            actors: Vec::new(),
             backups: Ok(backups),
             warnings: Arc::default(),
             api_certificates: Vec::new(),

@@ -4,6 +4,7 @@
 //! serves the diagnosis and the log filters of `logging`, and queries the other nodes for both.
 //! `feeds` syncs vulnerability data, and `generations` controls which version is active.
 
+mod actors;
 mod backup;
 mod clients;
 mod cluster;
@@ -27,6 +28,9 @@ mod workers;
 use crate::Context;
 use crate::handler::Handler;
 use crate::limits::REPORT_INTERVAL;
+use crate::tasks;
+use kedge_actors::runtime::periodic::{RunsOn, Schedule, Task};
+use kedge_actors::tree::Group;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 use tokio::sync::Mutex;
@@ -48,12 +52,26 @@ pub(crate) struct State {
 }
 
 pub(crate) fn start(cx: &Context) {
-    cx.every(REPORT_INTERVAL, |cx| Box::pin(async { heartbeat::publish(cx) }));
+    let task = Task {
+        name: "publish_status",
+        schedule: Schedule::NowAndEvery(REPORT_INTERVAL),
+        runs_on: RunsOn::AllNodes,
+        failure: "failed to publish the status",
+        work: tasks::single(cx, |cx| {
+            Box::pin(async {
+                heartbeat::publish(cx);
+                Ok(())
+            })
+        }),
+    };
+    cx.system().tree().add(Group::Maintenance, task);
+
     support::start(cx);
 }
 
 pub(crate) fn handlers() -> Vec<Handler> {
     let modules = [
+        actors::handlers().into_vec(),
         backup::handlers().into_vec(),
         clients::handlers().into_vec(),
         cluster::handlers().into_vec(),

@@ -51,6 +51,7 @@ pub(crate) enum NodeQuery {
     /// Requests the expiry of the node's REST API certificate.
     ApiCertificate,
     DiskGrowth,
+    Actors,
 }
 
 /// One node's response to a query, or the reason why the query failed.
@@ -114,6 +115,7 @@ async fn run_query(cx: &Context, query: &NodeQuery) -> Result<Vec<u8>, String> {
             let growth = blocking(move || disk_growth::current(&handle, now)).await;
             encode(&growth.map_err(|error| error.to_string())?)
         }
+        NodeQuery::Actors => encode(&super::actors::local(cx)),
         NodeQuery::Report => encode(&report::node_files(cx).await),
     }
 }

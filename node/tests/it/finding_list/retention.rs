@@ -35,11 +35,11 @@ async fn retention_deletes_only_the_previewed_objects_and_nothing_by_default() {
     let names: Vec<&Value> =
         preview["objects"].as_array().unwrap().iter().map(|it| &it["name"]).collect();
     assert_eq!(names, ["store@1", "git.example/shop@a4", "git.example/shop@a1"]);
-    assert_eq!(archives.round().await.unwrap(), 0);
+    assert_eq!(archives.round(&"admin".into()).await.unwrap(), 0);
 
     put(admin, path, &settings).await;
     assert_eq!(get(admin, path).await, settings);
-    archives.round().await.unwrap();
+    archives.round(&"admin".into()).await.unwrap();
     for (id, status) in ids.iter().zip([404, 200, 200, 404, 200, 200]) {
         assert_eq!(admin.get(&format!("/v2/sources/{id}")).await.status, status);
     }

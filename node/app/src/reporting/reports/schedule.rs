@@ -6,12 +6,15 @@ use crate::error::AppError;
 use crate::findings::list::Reader;
 use crate::limits::{REPORT_RUN_TIMEOUT, REPORT_SCHEDULE_POLL_INTERVAL};
 use crate::reporting::weekly;
+use crate::tasks;
 use kedge_actors::reports;
-use kedge_model::account::AccountState;
+use kedge_actors::runtime::periodic::{RunsOn, Schedule, Task};
+use kedge_actors::runtime::task::catch_panic;
+use kedge_actors::tree::Group;
 use kedge_model::report::{Answer, Change, Outcome, Run};
 use kedge_model::tokens::{AccountName, Caller};
 use kedge_state::clock::is_future;
-use kedge_state::{account, report as state};
+use kedge_state::report as state;
 use std::collections::HashSet;
 use tokio::sync::Mutex;
 
@@ -21,34 +24,23 @@ pub(crate) type ActiveRuns = Mutex<HashSet<String>>;
 
 /// Starts the task that runs scheduled reports.
 pub(crate) fn start(cx: &Context) {
-    cx.every(REPORT_SCHEDULE_POLL_INTERVAL, |cx| {
-        Box::pin(async move {
-            if let Err(error) = check_schedules(cx).await {
-                tracing::warn!(%error, "failed to check scheduled reports, retrying");
-            }
-        })
-    });
+    let task = Task {
+        name: "run_reports",
+        schedule: Schedule::NowAndEvery(REPORT_SCHEDULE_POLL_INTERVAL),
+        runs_on: RunsOn::AllNodes,
+        failure: "failed to check scheduled reports, retrying",
+        work: tasks::per_account(cx, |cx, account, (): &mut ()| {
+            Box::pin(check_account(cx, account))
+        }),
+    };
+    cx.system().tree().add(Group::Accounts, task);
 }
 
 /// Fails interrupted runs and, on the leader, starts the reports that are due.
-async fn check_schedules(cx: &Context) -> Result<(), AppError> {
+async fn check_account(cx: &Context, account: &AccountName) -> Result<(), AppError> {
     let duty = cx.system().duty();
     let is_leader = duty.is_leader && duty.is_settled;
-    for account in cx.handle().read(account::list)? {
-        if account.state == AccountState::Enabled
-            && let Err(error) = check_account(cx, &account.name, is_leader).await
-        {
-            tracing::warn!(account = %account.name, %error, "failed to check scheduled reports, retrying");
-        }
-    }
-    Ok(())
-}
 
-async fn check_account(
-    cx: &Context,
-    account: &AccountName,
-    is_leader: bool,
-) -> Result<(), AppError> {
     let reports = cx.handle().read(|view| state::list(view, account))?;
     if reports.is_empty() {
         return Ok(());
@@ -126,10 +118,12 @@ pub(crate) async fn begin_run(
 }
 
 async fn execute_run(cx: &Context, run: Run) {
-    let result = tokio::time::timeout(REPORT_RUN_TIMEOUT, generate_result(cx, &run)).await;
+    let result =
+        tokio::time::timeout(REPORT_RUN_TIMEOUT, catch_panic(generate_result(cx, &run))).await;
     let outcome = match result {
-        Ok(Ok(outcome)) => outcome,
-        Ok(Err(error)) => Outcome::Failed(error.to_string()),
+        Ok(Ok(Ok(outcome))) => outcome,
+        Ok(Ok(Err(error))) => Outcome::Failed(error.to_string()),
+        Ok(Err(_)) => Outcome::Failed("internal error; the node's log has the cause".to_owned()),
         Err(_) => Outcome::Failed("timed out after one hour".to_owned()),
     };
     if let Err(error) = end_run(cx, &run, outcome).await {

@@ -28,15 +28,16 @@ impl AdmittedQueue {
     }
 }
 
-pub(super) async fn flush(cx: &Context) {
+pub(super) async fn flush(cx: &Context) -> Result<(), AppError> {
     let queue = &cx.runtime.admission.admitted;
     let pending = Vec::from_iter(queue.0.lock().drain());
     for batch in pending.chunks(IMAGE_TAGS_MAX) {
         if let Err(error) = mark(cx, batch).await {
-            tracing::warn!(%error, "failed to mark verdicts as admitted, retrying");
-            return queue.push(&pending);
+            queue.push(&pending);
+            return Err(error);
         }
     }
+    Ok(())
 }
 
 async fn mark(cx: &Context, verdicts: &[Evaluation]) -> Result<(), AppError> {

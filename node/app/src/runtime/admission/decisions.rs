@@ -2,10 +2,14 @@
 
 use crate::Context;
 use crate::access::keys::hash;
+use crate::error::AppError;
 use crate::limits::{
     DECISION_DEDUP_WINDOW, DECISION_INTERVAL, DECISIONS_BYTES_MAX, DECISIONS_CACHED_MAX,
     DECISIONS_WAITING_MAX,
 };
+use crate::tasks;
+use kedge_actors::runtime::periodic::{RunsOn, Schedule, Task};
+use kedge_actors::tree::Group;
 use kedge_artifact::time::Timestamp;
 use kedge_model::admission::{Change, Decision};
 use kedge_model::limits::{DECISIONS_MAX, ERROR_BYTES_MAX};
@@ -83,28 +87,38 @@ fn text_bytes(decision: &Decision) -> usize {
 }
 
 /// Proposes the queued decisions until the queue is empty or a proposal fails.
-async fn flush(cx: &Context) {
+async fn record(cx: &Context) -> Result<(), AppError> {
     loop {
         let decisions = cx.runtime.admission.decisions.take();
         if decisions.is_empty() {
-            return;
+            return Ok(());
         }
         let handle = cx.system().handle();
         let caller = Caller::Node(cx.system().node());
         let record = Change::Record(decisions.clone());
         if let Err(error) = handle.propose(caller, record.into()).await {
-            tracing::warn!(%error, "failed to record admission decisions, retrying");
             // Requeue the batch ahead of the decisions that arrived in the meantime.
             let mut pending = cx.runtime.admission.decisions.pending.lock();
             pending.splice(..0, decisions);
             pending.truncate(DECISIONS_WAITING_MAX);
-            return;
+            return Err(error.into());
         }
     }
 }
 
-/// Starts the tasks that write the queued decisions and mark their verdicts.
+/// Writes the queued decisions and marks their verdicts.
+pub(crate) async fn flush(cx: &Context) -> Result<(), AppError> {
+    let recorded = record(cx).await;
+    recorded.and(super::admitted::flush(cx).await)
+}
+
 pub(crate) fn start(cx: &Context) {
-    cx.every(DECISION_INTERVAL, |cx| Box::pin(flush(cx)));
-    cx.every(DECISION_INTERVAL, |cx| Box::pin(super::admitted::flush(cx)));
+    let task = Task {
+        name: "record_admissions",
+        schedule: Schedule::Every(DECISION_INTERVAL),
+        runs_on: RunsOn::AllNodes,
+        failure: "failed to record admission decisions, retrying",
+        work: tasks::single(cx, |cx| Box::pin(flush(cx))),
+    };
+    cx.system().tree().add(Group::Accounts, task);
 }

@@ -53,6 +53,9 @@ pub(super) async fn node_files(cx: &Context) -> Files {
     for task in cx.system().tasks().status().into_iter().filter(|task| task.is_here) {
         let _ = writeln!(status, "task {}: {:?}", task.name, task.last);
     }
+    for actor in cx.system().tree().status().iter().filter(|actor| actor.last_error.is_some()) {
+        let _ = writeln!(status, "{actor:?}");
+    }
     let _ = writeln!(status, "\n{}", describe_host());
     let metrics = support::metrics_text(cx).await;
     let files = [
