@@ -1,0 +1,104 @@
+# Finds and installs the prerequisites of the checks. Source it from the repository root.
+#
+# env:   CI_CACHE   directory for tools and builds that are reused (default: ~/.cache/kedge-ci)
+# shellcheck shell=bash
+
+cache=${CI_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/kedge-ci}
+PATH=$PATH:/usr/sbin
+
+# The source of each prerequisite: an installer and its packages, or "manual" and an instruction.
+declare -A tool_sources=(
+  [cargo-deny]='conda cargo-deny=0.19.0'
+  [cc]='apt build-essential'
+  [chromedriver]='apt chromium-driver'
+  [go]='apt golang-go'
+  [htpasswd]='apt apache2-utils'
+  [ldapadd]='apt ldap-utils'
+  [node]='apt nodejs'
+  [objcopy]='apt binutils'
+  [rpmbuild]='apt rpm'
+  [trivy]='conda trivy=0.70.0'
+  [/usr/bin/etcd]='apt etcd-server'
+)
+
+# A prerequisite without an entry is the Debian package of the same name.
+tool_source() { echo "${tool_sources[$1]:-apt $1}"; }
+
+# The name includes the version, so changing a version installs the tool again.
+tool_directory() { echo "$cache/tools/$(tool_source "$1" | tr -cs 'A-Za-z0-9.\n' -)"; }
+
+have_tool() { # NAME
+  case $1 in
+    python3-venv) python3 -c 'import ensurepip, venv' ;;
+    *) command -v "$1" ;;
+  esac >/dev/null 2>&1
+}
+
+# use_tools NAME…: adds the cached tools among these to PATH.
+use_tools() {
+  local tool directory
+  for tool in "$@"; do
+    directory=$(tool_directory "$tool")/bin
+    if [ -x "$directory/$tool" ]; then PATH=$directory:$PATH; fi
+  done
+}
+
+# report_missing_tools NAME…: prints a "!!! SKIPPED" line with the fix for each missing prerequisite, and then fails.
+report_missing_tools() {
+  local tool installer packages fix status=0
+  for tool in "$@"; do
+    if have_tool "$tool"; then continue; fi
+    read -r installer packages < <(tool_source "$tool")
+    case $installer in
+      apt) fix="run: apt-get install $packages" ;;
+      conda) fix="install $packages from conda-forge, or add another build to PATH" ;;
+      manual) fix=$packages ;;
+    esac
+    echo "!!! SKIPPED: $tool is missing; $fix"
+    status=1
+  done
+  return "$status"
+}
+
+# skip_reasons LOG: prints the checks that a script reported as skipped, whatever its exit status was.
+skip_reasons() { sed -nE 's/^(!!! SKIPPED|skipped): //p' "$1"; }
+
+install_with_apt() { # PACKAGE…
+  local sudo=()
+  [ "$(id -u)" -eq 0 ] || sudo=(sudo -n)
+  if [ -z "${apt_updated:-}" ]; then
+    # One broken package source must not keep the others from being used.
+    "${sudo[@]}" apt-get update -qq || echo "!!! apt-get update failed; using the existing package lists"
+    apt_updated=yes
+  fi
+  "${sudo[@]}" env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends \
+    -o DPkg::Lock::Timeout=300 "$@" >/dev/null
+}
+
+install_with_conda() { # NAME DIRECTORY PACKAGE=VERSION
+  if ! have_tool micromamba && [ "$1" = cargo-deny ]; then
+    cargo install --locked --quiet --root "$2" cargo-deny --version "${3#*=}"
+    return
+  fi
+  # Only the tool goes on PATH, because its environment may contain another python3 or openssl.
+  [ -x "$2/env/bin/$1" ] || micromamba create --quiet -y -p "$2/env" -c conda-forge "$3" || return
+  mkdir -p "$2/bin" && ln -sf "../env/bin/$1" "$2/bin/$1"
+}
+
+# install_tools NAME…: installs the missing prerequisites. After a failure it continues, so that the other checks run.
+install_tools() {
+  local tool words directory
+  for tool in "$@"; do
+    use_tools "$tool"
+    read -ra words < <(tool_source "$tool")
+    if have_tool "$tool" || [ "${words[0]}" = manual ]; then continue; fi
+
+    echo "installing ${words[*]:1}"
+    directory=$(tool_directory "$tool")
+    case ${words[0]} in
+      apt) install_with_apt "${words[@]:1}" ;;
+      conda) install_with_conda "$tool" "$directory" "${words[1]}" ;;
+    esac || echo "!!! failed to install ${words[*]:1}"
+    use_tools "$tool"
+  done
+}
