@@ -59,7 +59,7 @@ if command -v npm >/dev/null && timeout 120 "${typescript[@]}" --version >"$work
   "${typescript[@]}" --allowJs --checkJs --strict --noEmit \
     --target es2023 --lib es2023,dom,dom.iterable node/web/assets/*.js
 else
-  echo "!!! TypeScript cannot be had: the types of the console's scripts are not checked"
+  echo "!!! SKIPPED: npm cannot install typescript, which checks the console's scripts; check npm's registry settings"
 fi
 
 export KEDGE_ADMIN_PASSWORD=Admin-$RANDOM$RANDOM-$RANDOM$RANDOM KEDGE_FEEDS_MIRROR=$work/feeds

@@ -2,19 +2,63 @@
 # All checks of a change, in the order in which they are likely to fail. What a developer runs
 # before handing a change in, and what .ci/run runs after it has installed what is missing.
 #
-# usage: check.sh [STEP]…   by default: format tests failpoints end-to-end documents browser sign-on
-#                           notifications python lints deny. nightly.sh runs the steps docs and packages.
-# env:   CI_BUDGET_S        the whole run should take less; only a warning (2400)
-#        DENY=1             install cargo-deny when it is missing (costs minutes)
+# usage: check.sh [--strict] [STEP]…   by default: format tests failpoints end-to-end documents browser sign-on
+#                                      notifications python lints deny. nightly.sh runs docs and packages.
+#        check.sh --tools [STEP]…      prints the prerequisites of the steps
+# env:   CI_BUDGET_S                   the whole run should take less; only a warning (1800)
+# exit:  1 if a step failed. With --strict, 75 if no step failed but a check was skipped. The advisories of
+#        dependencies are the only exception: they may be skipped if their database cannot be fetched.
 #
-# Every step runs even when one before it failed; the exit status is 0 only if all passed.
+# Every step runs even when one before it failed. A script reports a skipped check with a line that starts with
+# "!!! SKIPPED: ", or with exit status 75 if it cannot download its packages.
+#
 # Two sets of artefacts are built: tests and the end-to-end run share the first (their binaries are
 # the same files), lints and documentation share the second, because `cargo check` and `cargo build`
 # cannot use each other's.
+# shellcheck disable=SC2317,SC2329 # run_step calls the check_ functions by name.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
+# shellcheck source=tools.sh
+source .ci/tools.sh
 
-budget_s=${CI_BUDGET_S:-2400}
+# The steps, each with the tools that it cannot start without.
+declare -A required=(
+  [format]=''
+  [tests]=''
+  [failpoints]=''
+  [end-to-end]='docker-registry skopeo jq curl htpasswd python3'
+  [documents]='python3-venv jq'
+  [browser]='chromium chromedriver docker-registry skopeo jq curl python3-venv'
+  [sign-on]='node npm slapd ldapadd openssl jq curl python3'
+  [notifications]='python3-venv openssl jq'
+  [python]='python3-venv git'
+  [lints]=''
+  [deny]='cargo-deny'
+  [docs]=''
+  [packages]='dpkg rpm skopeo openssl jq unshare python3-venv objcopy docker-registry curl'
+)
+# Without these tools, a step runs but omits some of its checks.
+declare -A optional=([tests]=/usr/bin/etcd [documents]='go rpmbuild trivy' [browser]=npm [lints]=shellcheck)
+default_steps=(format tests failpoints end-to-end documents browser sign-on notifications python lints deny)
+
+mode=
+case ${1:-} in --strict | --tools) mode=$1 && shift ;; esac
+tools=()
+for name in "${@:-${default_steps[@]}}"; do
+  if [ -z "$name" ] || [ -z "${required[$name]+known}" ]; then
+    echo "check.sh: unknown step '$name'; the steps are: ${default_steps[*]} docs packages" >&2
+    exit 64
+  fi
+  read -ra step_tools <<<"${required[$name]} ${optional[$name]:-}"
+  tools+=("${step_tools[@]}")
+done
+if [ "$mode" = --tools ]; then
+  printf '%s\n' "${tools[@]}" | sort -u | paste -s -d ' '
+  exit
+fi
+use_tools "${tools[@]}"
+
+budget_s=${CI_BUDGET_S:-1800}
 export CARGO_TERM_PROGRESS_WHEN=never
 # A fresh clone is built only once, so incremental state and debug information only cost time. In a
 # developer's tree, changing these settings would rebuild everything.
@@ -26,26 +70,15 @@ export RUST_TEST_THREADS=${RUST_TEST_THREADS:-$((2 * $(nproc)))}
 logs=$(mktemp -d)
 trap 'rm -rf "$logs"' EXIT
 
-have() { # COMMAND…: all of them are installed
-  local tool
-  for tool in "$@"; do command -v "$tool" >/dev/null || return 1; done
-}
-
-headline() { printf '\n=== %s\n' "$*"; }
-# What was not checked is said where it cannot be overlooked, and again at the end.
-skip() { printf '!!! SKIPPED: %s\n' "$*" | tee -a "$logs/skipped"; }
-
 check_format() { cargo fmt --all --check; }
 
-check_tests() {
-  cargo test --workspace --locked --no-fail-fast --quiet 2>&1 | tee "$logs/tests"
-}
+check_tests() { cargo test --workspace --locked --no-fail-fast --quiet; }
 
 # The whole workspace is named so that dependencies keep the features of the step before, and only
 # the crate with the fail points is built again.
 check_failpoints() {
   cargo test --workspace --locked --quiet --features kedge-storage/failpoints,kedge-cluster/failpoints \
-    --test failpoints 2>&1 | tee "$logs/failpoints"
+    --test failpoints
 }
 
 check_end_to_end() {
@@ -54,155 +87,75 @@ check_end_to_end() {
   .ci/migration.sh
 }
 
-# Runs a script that exits with 75 if it cannot install its tools. The marker file reports that skip.
-run_if_installable() { # SCRIPT MARKER
-  local status=0
-  "$1" || status=$?
-  if [ "$status" -eq 75 ]; then
-    touch "$logs/$2"
-    return 0
-  fi
-  return "$status"
-}
-
-# 75: the OpenID provider cannot be installed.
-check_sign_on() { run_if_installable .ci/sign-on.sh no-provider; }
-
-# 75: the mail server cannot be installed.
-check_notifications() { run_if_installable .ci/notifications.sh no-mail-server; }
-
-# 75: what drives the browser cannot be installed.
-check_browser() { run_if_installable .ci/browser.sh no-driver; }
-
-# 75: the independent readers cannot be installed.
-check_documents() { run_if_installable .ci/documents.sh no-readers; }
-
+check_documents() { .ci/documents.sh; }
+check_browser() { .ci/browser.sh; }
+check_sign_on() { .ci/sign-on.sh; }
+check_notifications() { .ci/notifications.sh; }
+check_python() { .ci/python.sh; }
 check_packages() { .ci/packages.sh; }
 
 check_lints() {
   cargo clippy --workspace --all-targets --locked --quiet --keep-going -- -D warnings
-  if have shellcheck; then
-    shellcheck -x -P SCRIPTDIR .ci/run .ci/*.sh .ci/{packages,recipes,sign-on}/*.sh benchmarks/*.sh benchmarks/images/*.sh \
-      node/package/install cli/pipelines/scan.sh
+  if have_tool shellcheck; then
+    shellcheck -x -P SCRIPTDIR .ci/run .ci/*.sh .ci/{anchorectl,packages,recipes,sign-on}/*.sh benchmarks/*.sh \
+      benchmarks/images/*.sh fuzz/run.sh node/package/install cli/pipelines/scan.sh
   fi
 }
-
-# 75: ruff and mypy cannot be installed.
-check_python() { run_if_installable .ci/python.sh no-python-tools; }
 
 check_docs() { RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps --locked --quiet --keep-going; }
 
 check_deny() {
   cargo deny --workspace --locked --log-level error check bans licenses sources
-  if timeout 120 cargo deny fetch db >"$logs/deny-fetch" 2>&1; then
+  if timeout 120 cargo deny fetch db; then
     cargo deny --workspace --locked --log-level error check advisories
   else
     touch "$logs/no-advisories"
   fi
 }
 
-touch "$logs/skipped" "$logs/failed" "$logs/durations"
-# A step runs in a shell of its own, so that a failing command ends the step and not the run.
-step() { # NAME FUNCTION
-  local started=$SECONDS status=0
-  headline "$1"
-  set +e
+# Returns 75 only after it has printed the reason.
+# shellcheck disable=SC2086 # The tables contain lists of words.
+run_checks() { # STEP
+  local status
+  report_missing_tools ${required[$1]} || return 75
+  report_missing_tools ${optional[$1]:-} || true
+
+  # In a subshell that is not part of a condition, a failing command ends the step and not the run.
   (
     set -e
-    "$2"
+    "check_${1//-/_}"
   )
   status=$?
+  if [ "$status" -eq 75 ]; then
+    case $1 in
+      sign-on) echo "!!! SKIPPED: npm cannot install oidc-provider and samlify; check npm's registry settings" ;;
+      documents | browser | notifications | python)
+        echo "!!! SKIPPED: pip cannot install .ci/$1/requirements.txt; check pip's index settings"
+        ;;
+      *) status=1 ;;
+    esac
+  fi
+  return "$status"
+}
+
+run_step() { # STEP
+  local started=$SECONDS status result=ok
+  printf '\n=== %s\n' "$1"
+  set +e
+  run_checks "$1" 2>&1 | tee "$logs/$1"
+  status=${PIPESTATUS[0]}
   set -e
-  local result=ok
-  if [ "$status" -ne 0 ]; then
+
+  skip_reasons "$logs/$1" | sed "s/^/!!! SKIPPED: $1: /" >>"$logs/skipped"
+  if [ "$status" -ne 0 ] && [ "$status" -ne 75 ]; then
     result=FAILED
     echo "$1" >>"$logs/failed"
+  elif [ -n "$(skip_reasons "$logs/$1")" ]; then
+    result=INCOMPLETE
+    echo "$1" >>"$logs/incomplete"
   fi
   printf '%-13s %5d s  %s\n' "$1" $((SECONDS - started)) "$result" >>"$logs/durations"
   echo "--- $1: $result after $((SECONDS - started)) s"
-}
-
-run_step() { # NAME
-  case $1 in
-    format) step format check_format ;;
-    tests) step tests check_tests ;;
-    failpoints) step failpoints check_failpoints ;;
-    end-to-end)
-      if have docker-registry skopeo jq curl htpasswd; then
-        step end-to-end check_end_to_end
-      else
-        skip "end-to-end: needs docker-registry skopeo jq curl apache2-utils (.ci/run installs them)"
-      fi
-      ;;
-    sign-on)
-      if PATH=$PATH:/usr/sbin have node npm slapd ldapadd openssl jq curl python3; then
-        step sign-on check_sign_on
-        if [ -e "$logs/no-provider" ]; then skip "logins through providers: npm is out of reach"; fi
-      else
-        skip "logins through providers: needs npm slapd ldap-utils openssl jq curl python3"
-      fi
-      ;;
-    notifications)
-      if have python3 openssl; then
-        step notifications check_notifications
-        if [ -e "$logs/no-mail-server" ]; then skip "notifications to real receivers: PyPI is out of reach"; fi
-      else
-        skip "notifications to real receivers: needs openssl python3"
-      fi
-      ;;
-    browser)
-      if have chromium chromedriver docker-registry skopeo jq curl python3; then
-        step browser check_browser
-        if [ -e "$logs/no-driver" ]; then skip "the console in a browser: PyPI is out of reach"; fi
-      else
-        skip "the console in a browser: needs chromium chromium-driver and what end-to-end needs"
-      fi
-      ;;
-    documents)
-      if have python3 jq; then
-        step documents check_documents
-        if [ -e "$logs/no-readers" ]; then
-          skip "SBOM documents by independent readers: PyPI is out of reach"
-        fi
-      else
-        skip "SBOM documents by independent readers: needs python3 jq"
-      fi
-      ;;
-    packages)
-      if have dpkg-deb rpm skopeo openssl jq unshare python3 objcopy docker-registry curl; then
-        step packages check_packages
-      else
-        skip "packages: needs dpkg rpm skopeo openssl jq util-linux python3 binutils docker-registry curl"
-      fi
-      ;;
-    lints)
-      have shellcheck || skip "lints of shell scripts: shellcheck is not installed"
-      step lints check_lints
-      ;;
-    python)
-      step python check_python
-      if [ -e "$logs/no-python-tools" ]; then skip "lints of Python scripts: ruff and mypy cannot be installed"; fi
-      ;;
-    docs) step docs check_docs ;;
-    deny)
-      if ! cargo deny --version >/dev/null 2>&1 && [ "${DENY:-0}" = 1 ]; then
-        headline "installing cargo-deny"
-        cargo install cargo-deny --locked --quiet
-      fi
-      if cargo deny --version >/dev/null 2>&1; then
-        step deny check_deny
-        if [ -e "$logs/no-advisories" ]; then
-          skip "advisories of dependencies: the RustSec database cannot be fetched from here"
-        fi
-      else
-        skip "licences, bans and advisories of dependencies: cargo-deny is not installed (DENY=1)"
-      fi
-      ;;
-    *)
-      echo "check.sh: no step $1" >&2
-      exit 64
-      ;;
-  esac
 }
 
 # Sums the closing lines of the test binaries.
@@ -216,11 +169,12 @@ count_tests() {
     END { printf "tests: %d passed, %d failed, %d skipped\n", passed, failed, ignored }'
 }
 
-run_steps() { # NAME…
+run_steps() { # STEP…
   local name
   for name in "$@"; do run_step "$name"; done
 }
 
+touch "$logs"/{skipped,failed,incomplete,durations}
 if [ $# -gt 0 ]; then
   run_steps "$@"
 else
@@ -234,12 +188,22 @@ else
   run_steps lints deny
 fi
 
-headline "summary ($SECONDS s of $budget_s s)"
+printf '\n=== summary (%d s of %d s)\n' "$SECONDS" "$budget_s"
 cat "$logs/durations" "$logs/skipped"
 [ "$SECONDS" -le "$budget_s" ] || echo "!!! over the budget of $budget_s s: make something faster"
 if [ -e "$logs/tests" ]; then count_tests; fi
+
+incomplete=$(paste -s -d ' ' "$logs/incomplete")
 if [ -s "$logs/failed" ]; then
   echo "FAILED: $(paste -s -d ' ' "$logs/failed")"
   exit 1
+elif [ -n "$incomplete" ] && [ "$mode" = --strict ]; then
+  echo "FAILED: checks were skipped in: $incomplete"
+  exit 75
+elif [ -n "$incomplete" ]; then
+  echo "no check failed, but checks were skipped in: $incomplete (.ci/run installs the missing tools)"
+elif [ -e "$logs/no-advisories" ]; then
+  echo "no check failed, but the advisories of dependencies were skipped: their database cannot be fetched"
+else
+  echo "all checks passed"
 fi
-echo "all checks passed"

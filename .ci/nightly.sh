@@ -47,7 +47,7 @@ part simulation env CARGO_PROFILE_RELEASE_DEBUG_ASSERTIONS=true cargo run --rele
   -p kedge-sim -- --seeds "${SEEDS:-1000..3000}" --steps 60 --keep-going
 part feeds env KEDGE_TEST_KILLS=200 cargo test --release --locked --quiet -p kedge-fetch --test it kill::
 part docs .ci/check.sh docs
-part dependencies env DENY=1 .ci/check.sh deny
+part dependencies .ci/check.sh --strict deny
 part package-checks .ci/check.sh packages
 part backups .ci/backups.sh
 part amazon .ci/amazon.sh

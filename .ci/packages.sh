@@ -57,7 +57,7 @@ if [ -z "${VALIDATE:-}" ]; then
     >"$work/log" 2>&1 || VALIDATE=
 fi
 if [ -z "$VALIDATE" ]; then
-  echo "!!! SKIPPED: the manifests by Kubernetes' schemas: PyPI is out of reach"
+  echo "!!! SKIPPED: pip cannot install kubernetes-validate; check pip's index settings, or set VALIDATE"
 else
   "$KEDGECTL" install kubernetes --set replicas=5 --set tlsSecret=tls --set storageClass=fast >"$work/values.yaml"
   "$VALIDATE" --strict "$work"/one/kedge-*-kubernetes.yaml "$work/values.yaml"

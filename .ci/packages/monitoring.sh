@@ -21,7 +21,7 @@ for package in prometheus promtool; do
     >>"$work/apt.log" 2>&1 || true
 done
 if ! have_prometheus; then
-  echo "!!! SKIPPED: alert rules and dashboard by Prometheus: Debian's packages are out of reach"
+  echo "!!! SKIPPED: apt-get cannot download prometheus; run apt-get update, or add prometheus and promtool to PATH"
   exit 0
 fi
 
