@@ -3,6 +3,8 @@
 # Takes as long as two builds with the profile for packages.
 #
 # usage: reproducible.sh [FOLDER]   an empty folder with 10 GB free, which is kept; by default a temporary one
+# env:   PACKAGES                   packages of this commit to compare with; then one build is enough
+#        PACKAGE_FLAGS              the flags of build.py that PACKAGES was built with
 # needs: cargo, git, python3, a C compiler with binutils
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
@@ -18,11 +20,16 @@ fi
 unset CARGO_TARGET_DIR
 # It takes long enough for somebody to commit meanwhile.
 commit=$(git rev-parse HEAD)
-for clone in one a-place/with/a-longer/name/two; do
+clones=(one a-place/with/a-longer/name/two) flags=(--fast)
+if [ -n "${PACKAGES:-}" ]; then
+  clones=("${clones[1]}")
+  read -ra flags <<<"${PACKAGE_FLAGS:-}"
+fi
+for clone in "${clones[@]}"; do
   git clone --quiet --no-checkout . "$folder/$clone"
   git -C "$folder/$clone" checkout --quiet --detach "$commit"
   echo "building in $folder/$clone"
-  "$folder/$clone/node/package/build.py" --fast --out "$folder/packages-${clone##*/}"
+  "$folder/$clone/node/package/build.py" "${flags[@]}" --out "$folder/packages-${clone##*/}"
 done
-diff -r "$folder/packages-one" "$folder/packages-two" || die "two builds of one commit differ"
+diff -r "${PACKAGES:-$folder/packages-one}" "$folder/packages-two" || die "two builds of one commit differ"
 echo "ok: ${commit:0:8} gives the same bytes wherever it is built"

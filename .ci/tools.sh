@@ -8,17 +8,55 @@ PATH=$PATH:/usr/sbin
 
 # The source of each prerequisite: an installer and its packages, or "manual" and an instruction.
 declare -A tool_sources=(
-  [cargo-deny]='conda cargo-deny=0.19.0'
+  [c++]='apt g++'
   [cc]='apt build-essential'
   [chromedriver]='apt chromium-driver'
+  [docker-credential-ecr-login]='apt amazon-ecr-credential-helper'
+  [docker-credential-pass]='apt golang-docker-credential-helpers'
   [go]='apt golang-go'
   [htpasswd]='apt apache2-utils'
+  [initdb]='apt postgresql'
+  [ip]='apt iproute2'
+  [java]='apt default-jre-headless'
   [ldapadd]='apt ldap-utils'
+  [mvn]='apt maven'
+  [nginx]='apt nginx-light'
   [node]='apt nodejs'
   [objcopy]='apt binutils'
+  [pgrep]='apt procps'
   [rpmbuild]='apt rpm'
-  [trivy]='conda trivy=0.70.0'
+  [samba]='apt samba-ad-dc samba-ad-provision'
+  [systemd-nspawn]='apt systemd-container'
+  [unshare]='apt util-linux'
+  [wine]='apt wine wine64'
+  [x86_64-w64-mingw32-gcc]='apt gcc-mingw-w64-x86-64-win32'
   [/usr/bin/etcd]='apt etcd-server'
+  [/usr/bin/time]='apt time'
+  [/usr/lib/dovecot/submission]='apt dovecot-submissiond'
+  [/usr/lib/podman/aardvark-dns]='apt aardvark-dns'
+  [/usr/lib/podman/netavark]='apt netavark'
+  [/usr/lib/squid/security_file_certgen]='apt squid-openssl'
+
+  [actionlint]='conda actionlint=1.7.12'
+  [cargo-deny]='conda cargo-deny=0.19.0'
+  [cosign]='conda cosign=3.0.4'
+  [docker-compose]='conda docker-compose=5.5.1'
+  [helm]='conda kubernetes-helm=4.2.0'
+  [kube-apiserver]='conda kubernetes-server=1.34.3'
+  [kube-controller-manager]='conda kubernetes-server=1.34.3'
+  [kubectl]='conda kubernetes-client=1.34.3'
+  [oras]='conda oras=1.2.3'
+  [traefik]='conda traefik=3.7.1'
+  [trivy]='conda trivy=0.70.0'
+
+  [check-jsonschema]='pip check-jsonschema==0.* PyYAML==6.*'
+  [moto_server]='pip moto[server]==5.*'
+  [cargo-fuzz]='cargo cargo-fuzz@0.13.2'
+  [x86_64-pc-windows-gnu]='rustup x86_64-pc-windows-gnu'
+
+  [docker]='manual install the Docker client (no daemon is needed)'
+  [namespaces]='manual run as root on a machine that allows mount, network and PID namespaces'
+  [root]='manual run as root'
 )
 
 # A prerequisite without an entry is the Debian package of the same name.
@@ -30,6 +68,11 @@ tool_directory() { echo "$cache/tools/$(tool_source "$1" | tr -cs 'A-Za-z0-9.\n'
 have_tool() { # NAME
   case $1 in
     python3-venv) python3 -c 'import ensurepip, venv' ;;
+    python3-pip) python3 -m pip --version ;;
+    initdb) command -v initdb || compgen -G '/usr/lib/postgresql/*/bin/initdb' ;;
+    x86_64-pc-windows-gnu) test -d "$(rustc --print target-libdir --target "$1")" ;;
+    root) test "$(id -u)" -eq 0 ;;
+    namespaces) unshare --mount --net --pid --fork true ;;
     *) command -v "$1" ;;
   esac >/dev/null 2>&1
 }
@@ -52,6 +95,9 @@ report_missing_tools() {
     case $installer in
       apt) fix="run: apt-get install $packages" ;;
       conda) fix="install $packages from conda-forge, or add another build to PATH" ;;
+      pip) fix="install $packages in a virtual environment, and activate it" ;;
+      cargo) fix="run: cargo install --locked $packages" ;;
+      rustup) fix="run: rustup target add $packages" ;;
       manual) fix=$packages ;;
     esac
     echo "!!! SKIPPED: $tool is missing; $fix"
@@ -98,7 +144,16 @@ install_tools() {
     case ${words[0]} in
       apt) install_with_apt "${words[@]:1}" ;;
       conda) install_with_conda "$tool" "$directory" "${words[1]}" ;;
+      pip) python3 -m venv "$directory" && "$directory/bin/pip" install --quiet "${words[@]:1}" ;;
+      cargo) cargo install --locked --quiet --root "$directory" "${words[1]}" ;;
+      rustup) rustup target add "${words[1]}" ;;
     esac || echo "!!! failed to install ${words[*]:1}"
     use_tools "$tool"
   done
+}
+
+# Makes all parts of a long run share one debug build, and ignores binaries that the caller's environment names.
+use_ci_builds() {
+  export CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=false CARGO_TERM_PROGRESS_WHEN=never PYTHONDONTWRITEBYTECODE=1
+  unset KEDGE KEDGECTL KEDGECTL_EXE MKIMAGE PROVE FLOOR
 }

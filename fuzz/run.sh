@@ -13,6 +13,7 @@ shift
 export RUSTC_BOOTSTRAP=1
 command -v cargo-fuzz >/dev/null || cargo install --locked cargo-fuzz
 [ $# -gt 0 ] || mapfile -t found < <(cargo fuzz list)
+[ $# -gt 0 ] || [ ${#found[@]} -gt 0 ] || { echo "cargo fuzz list found no target" >&2; exit 1; }
 failed=()
 for target in "${@:-${found[@]}}"; do
   corpus=fuzz/corpus/$target

@@ -11,7 +11,10 @@ need curl jq python3 java mvn
 make_work_folder
 
 mvn --quiet --batch-mode dependency:copy -Dartifact=org.keycloak:keycloak-quarkus-dist:26.0.7:tar.gz \
-  -DoutputDirectory="$work" >"$work/maven.log" 2>&1
+  -DoutputDirectory="$work" >"$work/maven.log" 2>&1 || {
+  echo "!!! SKIPPED: Maven cannot download Keycloak; check Maven's repository settings"
+  exit 75
+}
 mkdir "$work/keycloak"
 tar -xf "$work"/keycloak-*.tar.gz -C "$work/keycloak" --strip-components 1
 port=$(free_port)
