@@ -95,32 +95,32 @@ fn compare(mirror: &Path, work: &Path, rounds: usize) -> Result<()> {
     let (records, rows) = (figure(&kedge, "records"), figure(&kedge, "rows"));
     writeln!(
         out,
-        "{records} records, {rows} rows; parsing alone takes {:.2} s.\n",
+        "The data set has {records} records and {rows} rows. Parsing alone takes {:.2} s.\n",
         parsed.seconds
     )?;
-    writeln!(out, "| | kedge | SQLite | ratio |\n|---|---|---|---|")?;
+    writeln!(out, "| Measure | kedge | SQLite | Ratio |\n|---|---|---|---|")?;
     let mut row = |name: &str, ours: f64, theirs: f64, ratio: f64, digits: usize| {
         writeln!(out, "| {name} | {ours:.digits$} | {theirs:.digits$} | {ratio:.2} |")
     };
     let (ours, theirs) = (kedge.seconds, sqlite.seconds);
-    row("build, s", ours, theirs, theirs / ours, 2)?;
+    row("Build, s", ours, theirs, theirs / ours, 2)?;
     let (ours, theirs) = (ours - parsed.seconds, theirs - parsed.seconds);
-    row("build without parsing, s", ours, theirs, theirs / ours, 2)?;
+    row("Build without parsing, s", ours, theirs, theirs / ours, 2)?;
     row(
-        "peak RSS of the build, MiB",
+        "Peak RSS of the build, MiB",
         kedge.peak_mib,
         sqlite.peak_mib,
         sqlite.peak_mib / kedge.peak_mib,
         0,
     )?;
     let size = |step: &Step| step.bytes as f64 / f64::from(1 << 20);
-    row("size, MiB", size(&kedge), size(&sqlite), size(&sqlite) / size(&kedge), 1)?;
+    row("Size, MiB", size(&kedge), size(&sqlite), size(&sqlite) / size(&kedge), 1)?;
     for name in our.figures.keys().filter(|name| name.contains(',')) {
         let (ours, theirs) = (figure(&our, name), figure(&their, name));
-        row(&format!("lookups/s, {name}"), ours, theirs, ours / theirs, 0)?;
+        row(&format!("Lookups/s, {name}"), ours, theirs, ours / theirs, 0)?;
     }
     row(
-        "peak RSS of the lookups, MiB",
+        "Peak RSS of the lookups, MiB",
         our.peak_mib,
         their.peak_mib,
         their.peak_mib / our.peak_mib,
@@ -128,21 +128,21 @@ fn compare(mirror: &Path, work: &Path, rounds: usize) -> Result<()> {
     )?;
     writeln!(
         out,
-        "\nDifference of two generations with one changed record: {:.1} ms, {} record, {} packages.\n",
+        "\nComparing two generations that differ in one record takes {:.1} ms. Changed records: {}, packages: {}.\n",
         difference.seconds * 1000.0,
         figure(&difference, "records"),
         figure(&difference, "packages"),
     )?;
-    writeln!(out, "| driver | items |\n|---|---|")?;
+    writeln!(out, "| Feed | Items |\n|---|---|")?;
     for (driver, count) in &parsed.figures {
         writeln!(out, "| {driver} | {count} |")?;
     }
     let found = (figure(&our, "rows found"), figure(&their, "rows found"));
     writeln!(
         out,
-        "\nAll packages together have {} rows in kedge and {} in SQLite: kedge merges a distribution's \
-         records for the same vulnerability, and removes the rows that NVD \
-         overrides replace.",
+        "\nAcross all packages, kedge has {} rows and SQLite has {}. kedge has fewer rows for two reasons.\n\
+         If several documents of one distribution describe the same vulnerability, kedge merges their rows. It\n\
+         also removes rows that are replaced by the NVD overrides.",
         found.0, found.1
     )?;
     let their_rows = figure(&sqlite, "rows");

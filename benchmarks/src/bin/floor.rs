@@ -36,7 +36,8 @@ fn main() -> Result<()> {
     for result in results {
         raw_bytes += result?;
     }
-    writeln!(io::stdout(), "{count} layers, {raw_bytes} bytes of tar")?;
+    let noun = if count == 1 { "layer" } else { "layers" };
+    writeln!(io::stdout(), "{count} {noun}, {raw_bytes} bytes of tar")?;
     Ok(())
 }
 

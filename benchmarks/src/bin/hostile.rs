@@ -1,6 +1,7 @@
 //! Runs each malicious test image through its own `kedgectl` process, and prints a table of
 //! expected and actual results, time and peak memory.
 //!
+//! `benchmarks/hostile.sh` publishes the table. To run single cases:
 //! `cargo run -p kedge-benchmarks --bin hostile -- target/release/kedgectl [ID…]`
 
 // This is a command-line program.
@@ -58,7 +59,7 @@ fn main() -> Result<ExitCode> {
         bail!("usage: hostile PATH-OF-KEDGECTL [ID…]");
     };
     let wanted: Vec<String> = arguments.collect();
-    println!("| case | | expected | got | s | peak MiB |");
+    println!("| Case | Description | Expected | Actual | Seconds | Peak MiB |");
     println!("| --- | --- | --- | --- | --- | --- |");
     let mut wrong = 0;
     for case in CASES {

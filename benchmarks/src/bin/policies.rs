@@ -1,7 +1,7 @@
 //! `policies` measures policy evaluation on a large image: 5,000 packages, 2,000 findings and
 //! 20,000 files, with 200 rules and 1,000 allowlist items. Prints Markdown.
 //!
-//! `cargo run --release --locked -p kedge-benchmarks --bin policies`
+//! Run by `benchmarks/policies.sh`.
 
 use anyhow::{Context, Result, ensure};
 use clap::Parser;
@@ -282,7 +282,7 @@ fn main() -> Result<()> {
     };
     writeln!(
         io::stdout(),
-        "| packages | findings | files | rules | verdicts | lines of a verdict | p50 ms | p99 ms |\n\
+        "| Packages | Findings | Files | Rules | Evaluations | Policy findings per evaluation | p50 ms | p99 ms |\n\
          |---|---|---|---|---|---|---|---|\n\
          | {packages} | {} | {} | {rules} | {} | {found} | {} | {} |",
         matches.findings.len(),

@@ -65,7 +65,7 @@ pub fn measure(answers: &AdvisoryStore, packages: &Path) -> Result<Step> {
             rows += look_up(answers, statement.as_mut(), question)?;
         }
         let cold = all.len() as f64 / begin.elapsed().as_secs_f64();
-        step.figures.insert(format!("{name}, each once"), cold);
+        step.figures.insert(format!("{name}, each key once"), cold);
         if name == "hits" {
             step.figures.insert("rows found".into(), rows as f64);
         }
@@ -78,7 +78,7 @@ pub fn measure(answers: &AdvisoryStore, packages: &Path) -> Result<Step> {
             count += some.len();
         }
         let warm = count as f64 / begin.elapsed().as_secs_f64();
-        step.figures.insert(format!("{name}, repeated"), warm);
+        step.figures.insert(format!("{name}, repeated keys"), warm);
     }
     Ok(Step { figures: step.figures, ..Step::since(start)? })
 }

@@ -30,7 +30,7 @@ pub struct Options {
 pub async fn run(options: &Options) -> Result<Report> {
     let mut cluster = Cluster::form(options.common.program(), 3, Topology::Loopback).await?;
     let nodes: Vec<_> = cluster.nodes.iter().map(|node| node.api).collect();
-    let mut report = Report::new("kill -9 of the leader", &options.common);
+    let mut report = Report::default();
     let (mut gaps, mut stale, mut stale_failed, mut lost) = (Figures::default(), 0, 0, 0);
     let (mut acknowledged, mut writes_failed) = (0, 0);
     for round in 0..options.rounds {
@@ -57,23 +57,14 @@ pub async fn run(options: &Options) -> Result<Report> {
             lost += count_lost(&node.client, &writes).await?;
         }
     }
-    report.line("");
-    report.line(
-        "Three voters on loopback; a write and a stale read every 25 ms, to all nodes in turn,",
-    );
-    report.line(
-        "retried on the next node if one does not respond. The gap is the longest time between",
-    );
-    report.line("two acknowledged writes around the kill, and so at least 25 ms.");
-    report.line("");
-    report.line(&format!("- kills: {}", options.rounds));
-    report.line(&format!("- write gap p50 / p99 / longest: {} ms", gaps.line()));
+    report.line(&format!("- Kills: {}", options.rounds));
+    report.line(&format!("- Write gap, p50 / p99 / maximum: {} ms", gaps.line()));
     report.line(&format!(
-        "- acknowledged writes {acknowledged}, lost {lost} (read back at every node)"
+        "- Acknowledged writes: {acknowledged}, of which {lost} were lost (read back from every node)"
     ));
     report
-        .line(&format!("- writes that failed within {} s: {writes_failed}", wait_max().as_secs()));
-    report.line(&format!("- stale reads answered {stale}, failed {stale_failed}"));
+        .line(&format!("- Writes that failed within {} s: {writes_failed}", wait_max().as_secs()));
+    report.line(&format!("- Stale reads: {stale} succeeded, {stale_failed} failed"));
     ensure!(lost == 0 && stale_failed == 0, "{}", report.text());
     Ok(report)
 }

@@ -28,15 +28,14 @@ pub async fn run(options: &Options) -> Result<Report> {
     let before = usage(&mut cluster)?;
     tokio::time::sleep(length).await;
     let after = usage(&mut cluster)?;
-    let mut report = Report::new("An idle cluster of three", &options.common);
+    let mut report = Report::default();
+    report.line(&format!("The measurement lasts {} s.", options.seconds));
     report.line("");
-    report.line(&format!("Without feeds and images, over {} s.", options.seconds));
-    report.line("");
-    report.line("| node | CPU, % of a core | RSS MiB |");
+    report.line("| Node | CPU, % of a core | RSS MiB |");
     report.line("|---|---|---|");
     for (index, (before, after)) in before.iter().zip(&after).enumerate() {
         let percent = (after.cpu - before.cpu).as_secs_f64() / length.as_secs_f64() * 100.0;
-        let role = if index == leader { "leader" } else { "follower" };
+        let role = if index == leader { "Leader" } else { "Follower" };
         report.line(&format!("| {role} | {percent:.2} | {} |", after.resident_kib / 1_024));
     }
     Ok(report)

@@ -32,20 +32,11 @@ const DOWN: Duration = Duration::from_secs(5);
 
 /// Runs the benchmark. Fails unless every acknowledged image is analyzed exactly once.
 pub async fn run(options: &Options) -> Result<Report> {
-    let mut report = Report::new("Analyses by a cluster", &options.common);
-    report.line("");
-    report.line(&format!(
-        "{} images, each with a layer of its own, from a registry on loopback.",
-        options.images
-    ));
+    let mut report = Report::default();
+    report.line(&format!("The cluster analyzes {} images.\n", options.images));
     report.line(
-        "All nodes share the cores of one machine, so the results show the cost of consensus, not",
-    );
-    report.line("the benefit of more machines.");
-    report.line("");
-    report.line(
-        "| nodes | leader killed | seconds | images/s | analyzed | jobs | completed events | \
-         tried more than once |",
+        "| Nodes | Leader killed | Seconds | Images/s | Analyzed | Jobs | Completion events | \
+         Retried |",
     );
     report.line("|---|---|---|---|---|---|---|---|");
     for (count, is_killed) in options.nodes.iter().map(|count| (*count, false)).chain([(3, true)]) {

@@ -163,31 +163,34 @@ impl Tally {
     }
 
     fn report(&self, options: &Options) -> Report {
-        let mut report =
-            Report::new("Linearizability under kill, pause and partition", &options.common);
-        report.line("");
+        let mut report = Report::default();
         report.line(&format!(
-            "{} minutes; three voters, {WORKERS} clients on {REGISTERS} registers (read, write, \
-             compare-and-set, delete), {SETTERS} on a set updated by compare-and-set, and one per node that \
-             submits {JOBS} images and polls their status; spread over all nodes, with new objects \
-             in every epoch.",
-            options.minutes
+            "The test runs for {} minutes on three voters, with seed {}. The clients are spread across \
+             all nodes and use\nnew objects in every epoch:\n\n\
+             - {WORKERS} clients read, write, compare-and-set and delete {REGISTERS} registers.\n\
+             - {SETTERS} clients update a set with compare-and-set.\n\
+             - One client per node submits {JOBS} images and polls their status.\n\nResults:\n",
+            options.minutes, options.common.seed
         ));
-        report.line(
-            "Checker: `benchmarks/rig/src/check.rs`, Wing and Gong's search with Lowe's \
-             memoization of",
-        );
-        report.line("configurations, one object at a time.");
-        report.line("");
-        report.line(&format!("- calls {}, of unknown outcome {}", self.calls, self.open));
-        report.line(&format!("- histories {}, undecided {}", self.histories, self.undecided));
         report.line(&format!(
-            "- analyses acknowledged {}, completed exactly once {}",
+            "- Calls: {}, of which {} had an unknown outcome",
+            self.calls, self.open
+        ));
+        report.line(&format!(
+            "- Histories: {}, of which {} were too large for the checker to decide",
+            self.histories, self.undecided
+        ));
+        report.line(&format!(
+            "- Acknowledged analyses: {}, of which {} had exactly one result from one job",
             self.analyses.len(),
             self.exact
         ));
-        report.line(&format!("- injected faults: {:?}", self.troubles));
-        report.line(&format!("- anomalies {}", self.anomalies.len()));
+        let [kills, network, pauses] =
+            ["Killed", "Network", "Paused"].map(|kind| self.troubles.get(kind).unwrap_or(&0));
+        report.line(&format!(
+            "- Injected faults: {kills} kills, {network} network faults, {pauses} pauses"
+        ));
+        report.line(&format!("- Anomalies: {}", self.anomalies.len()));
         self.anomalies.iter().for_each(|line| report.line(&format!("- {line}")));
         report
     }

@@ -176,22 +176,15 @@ async fn form(mut program: Program) -> Result<Cluster> {
 }
 
 pub async fn run(options: &Options) -> Result<Report> {
-    let (heading, rival_name) = match &options.other {
-        Some(_) => ("Replicated writes compared with another build of kedge", "other"),
-        None => ("Replicated writes compared with etcd", "etcd"),
-    };
-    let mut report = Report::new(heading, &options.common);
-    for line in ABOUT {
-        report.line(line);
-    }
+    let rival_name = if options.other.is_some() { "other" } else { "etcd" };
+    let mut report = Report::default();
     report.line(&format!(
-        "{} alternating rounds of {} s, over at most {} connections. The ratio is the median of the \
-         per-round ratios, because the speed of the machine drifts.",
+        "Each system runs {} rounds of {} s, in alternation, over at most {} connections.",
         options.rounds, options.seconds, options.connections
     ));
     report.line("");
     report.line(&format!(
-        "| clients | bytes | system | writes/s, median (least–most) | p50 ms | p99 ms | failed | × {rival_name} |"
+        "| Clients | Bytes | System | Writes/s, median (min–max) | p50 ms | p99 ms | Failed | × {rival_name} |"
     ));
     report.line("|---|---|---|---|---|---|---|---|");
     let length = Duration::from_secs(options.seconds);
@@ -242,21 +235,6 @@ async fn in_turns(options: &Options, clients: usize, size: usize) -> Result<[Vec
     }
     Ok(samples)
 }
-
-const ABOUT: [&str; 10] = [
-    "",
-    "Three members of each on loopback and one disk, with default fsync settings. kedge: `PUT",
-    "/kedge/v1/parameters/{name}` over HTTP/2 with a password and `Prefer: return=minimal` (the \
-     response",
-    "is only the version), mTLS between the nodes, 4,096 concurrent requests instead of 1,024.",
-    "etcd as Debian ships it: `KV/Put` over gRPC (HTTP/2), no TLS or authentication, a quota of \
-     8 GiB",
-    "instead of 2. The same minimal client sends requests to each leader over the same",
-    "number of connections. Each pair of rows uses fresh clusters",
-    "that run throughout; one cluster is idle while the other is measured. A run begins when the",
-    "CPUs are idle. Absolute figures are for two cores that run six members and the",
-    "clients, so compare only the rows of a pair.",
-];
 
 /// Returns the median of the per-round ratios, or `None` if only kedge was measured.
 fn ratio([kedge, other]: &[Vec<WriteStats>; 2]) -> Option<f64> {

@@ -29,7 +29,7 @@ pub struct Common {
     /// Path to the kedge binary
     #[arg(long, value_name = "FILE")]
     pub kedge: PathBuf,
-    /// Random seed; printed so that a run can be repeated, as far as timing allows
+    /// Random seed, which repeats a run as far as timing allows
     #[arg(long, default_value_t = 1)]
     pub seed: u64,
 }
@@ -41,21 +41,11 @@ impl Common {
     }
 }
 
-/// A Markdown report.
+/// The figures of a proof, in Markdown. The method is in `benchmarks/results/`.
 #[derive(Debug, Default)]
 pub struct Report(String);
 
 impl Report {
-    /// Creates a report with a heading and a description of the machine and binary.
-    #[must_use]
-    pub fn new(heading: &str, common: &Common) -> Self {
-        let mut report = Self::default();
-        report.line(&format!("# {heading}"));
-        report.line("");
-        report.line(&format!("{}; {}; seed {}.", machine(), version(&common.kedge), common.seed));
-        report
-    }
-
     pub fn line(&mut self, text: &str) {
         let _ = writeln!(self.0, "{text}");
     }
@@ -69,18 +59,6 @@ impl Report {
 /// Prints progress to stderr, separate from the report.
 fn progress(line: &str) {
     let _ = std::io::Write::write_fmt(&mut std::io::stderr(), format_args!("{line}\n"));
-}
-
-fn machine() -> String {
-    let read = |path: &str| std::fs::read_to_string(path).unwrap_or_default();
-    let cpu = read("/proc/cpuinfo");
-    let model = cpu.lines().find(|line| line.starts_with("model name"));
-    let model = model.and_then(|line| line.split(": ").nth(1)).unwrap_or("unknown processor");
-    let cores = cpu.lines().filter(|line| line.starts_with("processor")).count();
-    let load = read("/proc/loadavg");
-    let load = load.split(' ').take(3).collect::<Vec<_>>().join(" ");
-    let kernel = read("/proc/sys/kernel/osrelease");
-    format!("{cores} cores, {model}, kernel {}, load before {load}", kernel.trim())
 }
 
 fn version(program: &Path) -> String {

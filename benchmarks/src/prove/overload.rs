@@ -100,9 +100,9 @@ enum Work {
 impl Work {
     fn heading(self) -> String {
         match self {
-            Self::SmallRead => "A small read: one policy".to_owned(),
-            Self::LargeRead => format!("A large read: {MANY_POLICIES} policies"),
-            Self::Change => "A change: a policy is stored".to_owned(),
+            Self::SmallRead => "Small read: one policy".to_owned(),
+            Self::LargeRead => format!("Large read: {MANY_POLICIES} policies"),
+            Self::Change => "Write: storing a policy".to_owned(),
         }
     }
 }
@@ -272,37 +272,38 @@ async fn measure(options: &Options, work: Work, report: &mut Report) -> Result<(
     tokio::time::sleep(RETRY_AFTER).await;
     let after = busy(&loud, BUSY_CLIENTS, 1).await;
 
-    report.line(&format!("\n## {}\n", work.heading()));
+    report.line(&format!("\n### {}\n", work.heading()));
     report.line(
-        "| | accepted/s | accepted latency | rejected/s | rejected latency | not sent/s | \
-         without response or `Retry-After` |",
+        "| Load | Accepted/s | Latency, accepted | Rejected/s | Latency, rejected | Not sent/s | \
+         No response or no `Retry-After` |",
     );
     report.line("|---|---|---|---|---|---|---|");
-    report.line(&peak.row(&format!("full capacity, {BUSY_CLIENTS} clients"), seconds));
+    report.line(&peak.row(&format!("Full capacity, {BUSY_CLIENTS} clients"), seconds));
     report.line(&many.row(&format!("{MANY_CLIENTS} clients"), ONSET_S + half));
-    report.line(
-        &flood.0.row(&format!("flood at {} times the capacity: onset", options.times), ONSET_S),
-    );
-    report.line(&flood.1.row("flood: after the onset", seconds));
-    report.line(&after.row(&format!("{BUSY_CLIENTS} clients, a second after the flood"), 1));
-    report.line(&alone.row("another account, alone", half));
-    report.line(&beside_many.row(&format!("another account, {MANY_CLIENTS} clients"), half));
-    report.line(&beside.0.row("another account, onset", ONSET_S));
-    report.line(&beside.1.row("another account, after the onset", seconds));
+    report
+        .line(&flood.0.row(&format!("Flood at {} times capacity: onset", options.times), ONSET_S));
+    report.line(&flood.1.row("Flood: sustained", seconds));
+    report.line(&after.row(&format!("{BUSY_CLIENTS} clients, one second after the flood"), 1));
+    report.line(&alone.row("Second account, no other load", half));
+    report
+        .line(&beside_many.row(&format!("Second account, alongside {MANY_CLIENTS} clients"), half));
+    report.line(&beside.0.row("Second account, flood onset", ONSET_S));
+    report.line(&beside.1.row("Second account, flood sustained", seconds));
     report.line(&ready.1.row("`/readyz` during the flood", seconds));
     report.line(&format!(
-        "\nMemory: {before_mib} MiB before the flood, at most {most_mib} MiB during the flood."
+        "\nMemory: {before_mib} MiB before the flood and at most {most_mib} MiB during the flood."
     ));
     Ok(())
 }
 
 pub async fn run(options: &Options) -> Result<Report> {
-    let mut report = Report::new("Overload", &options.common);
+    let mut report = Report::default();
     report.line(&format!(
-        "\nOne node with one thread for requests; the flood comes from the same machine for {ONSET_S} + {} s, over {} \
-         HTTP/2\nconnections, and ignores `Retry-After`. The other account sends the small read or the \
-         change.\nA request is not sent if its connection has {STREAMS_MAX} in flight. Times in ms: p50 / p99 / longest.",
-        options.seconds, options.connections
+        "One node runs with one request thread. The flood comes from the same machine over {} HTTP/2 \
+         connections\nand ignores `Retry-After`. It has two phases: an onset of {ONSET_S} s, then a \
+         sustained phase of {} s. The client\nskips a request if its connection already has \
+         {STREAMS_MAX} requests in flight.",
+        options.connections, options.seconds
     ));
     for work in [Work::SmallRead, Work::LargeRead, Work::Change] {
         measure(options, work, &mut report).await?;

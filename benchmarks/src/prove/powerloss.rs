@@ -88,33 +88,23 @@ pub async fn run(options: &Options) -> Result<Report> {
             }
         }
     }
-    let what = match options.victims {
-        Victims::One => "one node",
-        Victims::All => "all nodes at once",
-    };
-    let mut report = Report::new(&format!("Power loss of {what}"), &options.common);
-    report.line("");
+    let mut report = Report::default();
     report.line(&format!(
-        "{} nodes, {round} cuts. Of the unsynced data, the cuts alternately keep nothing, \
-         random 4 KiB pages,",
-        options.nodes
+        "{} nodes, {round} power cuts, seed {}.\n",
+        options.nodes, options.common.seed
     ));
-    report.line(
-        "or random 512-byte sectors (torn writes). Values of 100 B to 16 KiB are parameters;",
-    );
-    report.line(
-        "values of 64 KB to 1 MB are policies (blobs). `sync_file_range` makes nothing durable.",
-    );
-    report.line("");
-    report.line(&format!("- {}", tally.line()));
     report.line(&format!(
-        "- dropped by the cuts: {} unsynced bytes and {} unsynced directory entry changes",
+        "- Acknowledged: {} values ({} bytes), of which {} were lost",
+        tally.acknowledged,
+        tally.bytes,
+        tally.lost.len()
+    ));
+    report.line(&format!("- Stores that failed to open: {}", tally.unopened.len()));
+    report.line(&format!(
+        "- Unsynced data dropped by the cuts: {} bytes and {} directory entry changes",
         tally.unsynced_bytes, tally.unsynced_names
     ));
-    report.line(&format!(
-        "- stores that were set aside and rebuilt automatically: {}",
-        tally.rebuilt
-    ));
+    report.line(&format!("- Stores moved aside and rebuilt automatically: {}", tally.rebuilt));
     for line in tally.lost.iter().chain(&tally.unopened).take(50) {
         report.line(&format!("- {line}"));
     }

@@ -86,18 +86,20 @@ pub async fn run(options: &Options) -> Result<Report> {
         until(&cluster.nodes[away].client, &key, 401).await?;
         back.push(healed.elapsed());
     }
-    let mut report = Report::new("A revoked API key", &options.common);
-    report.line("");
+    let mut report = Report::default();
     report.line(&format!(
-        "Three nodes, {} keys per row. The table shows the time until all nodes reject a key.",
+        "Three nodes, {} keys per scenario. The table shows the time until a revoked key is rejected.",
         options.rounds
     ));
     report.line("");
-    report.line("| | median | longest |");
+    report.line("| Scenario | Median | Maximum |");
     report.line("|---|---|---|");
     let rows = [
-        ("revoked on one node, rejected by all nodes", &together),
-        ("revoked while a node was partitioned, rejected by that node after it reconnects", &back),
+        ("Revoked on one node, until all nodes reject the key", &together),
+        (
+            "Revoked while a node is partitioned, from its reconnection until it rejects the key",
+            &back,
+        ),
     ];
     for (what, figures) in rows {
         let (median, longest) = (figures.percentile(50), figures.longest());

@@ -53,35 +53,27 @@ pub async fn run(options: &Options) -> Result<Report> {
     }
     cluster.wait_caught_up().await?;
     let (writes, reads, gaps) = (writes.stop().await, reads.stop().await, gaps.stop().await);
-    let mut report = Report::new("SIGTERM rolling restart under load", &options.common);
-    report.line("");
+    let mut report = Report::default();
     report.line(
-        "Ten idempotent writes and ten linearizable reads per second, round-robin; a client \
-         retries on",
+        "| Round | Node | Role | Stopped after, ms | Back after, ms | Longest write gap, ms |",
     );
-    report.line(
-        "the next node after a failure, like a load balancer. An additional write every 20 ms",
-    );
-    report.line("finds the longest gap between two acknowledged writes.");
-    report.line("");
-    report.line("| round | node | was | stopped after ms | back after ms | longest write gap ms |");
     report.line("|---|---|---|---|---|---|");
     rows.iter().for_each(|row| report.line(row));
     report.line("");
     let failed = writes.failed.len() + reads.failed.len() + gaps.failed.len();
     let lost = count_lost(&cluster.nodes[0].client, &writes).await?;
     let answered = writes.answered_count + reads.answered_count + gaps.answered_count;
-    report.line(&format!("- requests answered {answered}, failed {failed}"));
-    report.line(&format!("- acknowledged writes lost: {lost}"));
+    report.line(&format!("- Requests: {answered} succeeded, {failed} failed"));
+    report.line(&format!("- Acknowledged writes lost: {lost}"));
     let longest = longest_gap(&gaps, began);
-    report.line(&format!("- longest write gap: {} ms", longest.as_millis()));
+    report.line(&format!("- Longest write gap: {} ms", longest.as_millis()));
     report.line(&format!(
-        "- longest request with its retries: write {} ms, read {} ms",
+        "- Slowest request, including retries: write {} ms, read {} ms",
         writes.latency.longest().as_millis(),
         reads.latency.longest().as_millis()
     ));
     for (why, count) in writes.retried.iter().chain(&reads.retried).chain(&gaps.retried) {
-        report.line(&format!("- retried {count} times: {why}"));
+        report.line(&format!("- Retried {count} times: `{why}`"));
     }
     ensure!(failed == 0 && lost == 0, "{}", report.text());
     Ok(report)

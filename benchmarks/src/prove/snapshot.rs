@@ -69,32 +69,32 @@ pub async fn run(options: &Options) -> Result<Report> {
     let sender = cluster.nodes[leader].process().usage()?;
     let receiver = cluster.nodes[index].process().usage()?;
 
-    let mut report = Report::new("Snapshot transfer to a new node", &options.common);
+    let mut report = Report::default();
+    report.line(&format!("The state is {} MiB, made up of 16 KiB parameters.", options.mib));
     report.line("");
     report.line(&format!(
-        "State: {} MiB of parameters of 16 KiB, three voters, a fourth node joins.",
-        options.mib
-    ));
-    report.line("");
-    report.line(&format!(
-        "- writing the state: {:.1} s; making the snapshot: {:.1} s",
+        "- Writing the state: {:.1} s\n- Creating the snapshot: {:.1} s",
         filled.as_secs_f64(),
         made.as_secs_f64()
     ));
     report.line(&format!(
-        "- from the start of the new node until it has the whole state: {:.1} s",
+        "- From startup of the new node until it has the complete state: {:.1} s",
         took.as_secs_f64()
     ));
     report.line(&format!(
-        "- peak RSS: leader {} MiB, new node {} MiB",
+        "- Peak RSS: leader {} MiB, new node {} MiB",
         sender.peak_kib / 1_024,
         receiver.peak_kib / 1_024
     ));
-    report
-        .line(&format!("- write latency p50 / p99 / longest before: {} ms", before.latency.line()));
-    report
-        .line(&format!("- write latency p50 / p99 / longest during: {} ms", during.latency.line()));
-    report.line(&format!("- writes failed during: {}", during.failed.len()));
+    report.line(&format!(
+        "- Write latency before the transfer, p50 / p99 / maximum: {} ms",
+        before.latency.line()
+    ));
+    report.line(&format!(
+        "- Write latency during the transfer, p50 / p99 / maximum: {} ms",
+        during.latency.line()
+    ));
+    report.line(&format!("- Failed writes during the transfer: {}", during.failed.len()));
     Ok(report)
 }
 

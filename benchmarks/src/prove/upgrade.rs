@@ -99,30 +99,19 @@ pub async fn run(options: &Options) -> Result<Report> {
     let (writes, reads) = (writes.stop().await, reads.stop().await);
     let failed = writes.failed.len() + reads.failed.len();
     let lost = count_lost(&cluster.nodes[0].client, &writes).await?;
-    let mut report = Report::new("Rolling upgrade from an earlier release", &options.common);
-    report.line("");
+    let mut report = Report::default();
+    report.line(&format!("### From cluster version {before}\n"));
+    report.line(&format!("- Old binary: {}", version(&options.from)));
+    report.line(&format!("- Cluster version: {before} before, {after} after"));
     report.line(&format!(
-        "Three nodes of {} under ten writes and ten reads per second. Each is restarted with \
-         the new binary,",
-        version(&options.from)
-    ));
-    report.line("then the old one, then the new one again; then the upgrade is finalized.");
-    report.line(
-        "After each restart, users and registries are added and deleted on every node, features \
-         of the",
-    );
-    report.line("new version are requested, and the nodes compare their states.");
-    report.line("");
-    report.line(&format!("- version of the cluster: {before} before, {after} after"));
-    report.line(&format!(
-        "- requests answered {}, failed {failed}",
+        "- Requests: {} succeeded, {failed} failed",
         writes.answered_count + reads.answered_count
     ));
-    report.line(&format!("- acknowledged writes lost: {lost}"));
-    report.line(&format!("- longest write gap: {} ms", longest_gap(&writes, began).as_millis()));
+    report.line(&format!("- Acknowledged writes lost: {lost}"));
+    report.line(&format!("- Longest write gap: {} ms", longest_gap(&writes, began).as_millis()));
     let retried: u64 =
         writes.retried.iter().chain(&reads.retried).map(|(_, count)| *count as u64).sum();
-    report.line(&format!("- retries on the next node because a node was unavailable: {retried}"));
+    report.line(&format!("- Retried on the next node because a node was down: {retried} times"));
     let is_newest = after != before && next == after;
     ensure!(failed == 0 && lost == 0 && is_newest, "{}", report.text());
     Ok(report)

@@ -2,7 +2,7 @@
 //!
 //! Run by `benchmarks/feeds.sh`. The data is synthetic unless `KEDGE_FEEDS` names a mirror
 //! directory (organized by host and path) with Debian, PyPI, Go, crates.io and Maven data. The
-//! argument `images`, `fleet` or `plans` selects one part.
+//! arguments `images`, `fleet` and `plans` select parts.
 //! Fleet times are single-thread CPU times, which
 //! machine load barely affects. Single images use wall time, because they are too fast for kernel
 //! accounting. The allocator is the same as a node's.
@@ -342,8 +342,9 @@ fn main() {
         data.advisories,
         data.rows
     );
-    let only = std::env::args().find(|arg| matches!(arg.as_str(), "images" | "fleet" | "plans"));
-    let runs = |part: &str| only.as_deref().is_none_or(|only| only == part);
+    let is_part = |arg: &String| matches!(arg.as_str(), "images" | "fleet" | "plans");
+    let parts: Vec<String> = std::env::args().filter(is_part).collect();
+    let runs = |part: &str| parts.is_empty() || parts.iter().any(|it| it == part);
     if runs("images") {
         single_images(&data);
     }
