@@ -6,7 +6,7 @@
 # usage: access.sh [REQUESTS [ROUNDS [CERTIFICATES]]]    20000 requests for each row, 20 revoked keys,
 #                                                        5 replaced certificates
 # needs: ab (Debian: apache2-utils), curl, jq, openssl, python3
-# makes: results/access.md
+# makes: "Authentication" in results/api.md
 set -euo pipefail
 # shellcheck source=lib.sh
 source "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
@@ -73,25 +73,15 @@ python3 "$benchmarks/access_certificates.py" "$node_url" "$work" "$certificates"
 stop_process "$node_pid" TERM
 node_pid=
 
-mkdir -p "$benchmarks/results"
-result=$benchmarks/results/access.md
+build=$(build_of "$KEDGE")
 {
-  echo "# Who asks"
+  echo "Each row measures $requests reads of \`/v2/user\` over 16 persistent connections, with the clients on the same"
+  echo "machine. Values are requests per second."
   echo
-  echo "$(machine). $requests reads of \`/v2/user\` for each row, 16 connections that are kept, clients on the"
-  echo "same machine. Requests a second:"
-  echo
-  echo "| login | HTTP | TLS |"
+  echo "| Credentials | HTTP | TLS |"
   echo "|---|---|---|"
-  paste -d'|' <(printf '%s\n' 'user name and password' 'API key' 'access token' 'session') \
+  paste -d'|' <(printf '%s\n' 'Username and password' 'API key' 'Access token' 'Session') \
     "$work/plain.txt" "$work/tls.txt" | sed 's/^/| /; s/|/ | /g; s/$/ |/; s/^ | /|/'
-  echo
-  cat "$work/certificates.md"
-  echo
-  made_by
-  echo
-} >"$result"
-cat "$result"
-# The second part goes below.
-prove_began=yes
-prove access revoke --rounds "${2:-20}"
+} | publish access-throughput "$build"
+publish access-certificates "$build" <"$work/certificates.md"
+prove access-revocation revoke --rounds "${2:-20}"

@@ -4,7 +4,7 @@
 # usage: analyses.sh CORPUS_DIR [IMAGES]    CORPUS_DIR is what images/build.sh made; 50 images
 # env:   KEDGE=PATH PROVE=PATH MKIMAGE=PATH  use these binaries instead of building release ones
 # needs: docker-registry, skopeo
-# makes: results/analyses.md
+# makes: "Analysis throughput" in results/cluster.md
 set -euo pipefail
 # shellcheck source=lib.sh
 source "$(dirname "${BASH_SOURCE[0]}")/lib.sh"

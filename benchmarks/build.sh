@@ -1,9 +1,10 @@
 #!/usr/bin/env bash
-# Measures a cold release build of one commit, and prints a row for results/build.md.
+# Measures a cold release build of one commit, for "Build time and size" in results/operations.md.
 #
 # usage: build.sh COMMIT PACKAGE…    for example: build.sh HEAD kedge kedgectl
 # env:   KEEP=DIR                    copy the programs to DIR
-# needs: cargo, git, GNU time
+# needs: cargo, git, GNU time, python3
+# The page has blocks for `kedge kedgectl` and for `kedgectl`. The figures of other packages are only printed.
 set -euo pipefail
 # shellcheck source=lib.sh
 source "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
@@ -27,5 +28,14 @@ for program in "$@"; do
   sizes+=("$program: $(($(stat -c %s "target/release/$program") / 1000000)) MB")
   if [[ -n ${KEEP:-} ]]; then cp "target/release/$program" "$KEEP/"; fi
 done
-awk -v commit="$commit" -v sizes="$(printf '%s, ' "${sizes[@]}")" \
-  '{ sub(/, $/, "", sizes); printf "| %s | %s | %.0f s | %.0f s |\n", commit, sizes, $1 + $2, $3 }' time.txt
+report=$(
+  printf '| Programs | CPU time | Elapsed time | Rust |\n| --- | --- | --- | --- |\n'
+  awk -v sizes="$(printf '%s, ' "${sizes[@]}")" -v rust="$(rustc --version | cut -d' ' -f2)" \
+    '{ sub(/, $/, "", sizes); printf "| %s | %.0f s | %.0f s | %s |\n", sizes, $1 + $2, $3, rust }' time.txt
+)
+build="kedge $(sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml)+$commit, \`release\` profile"
+case $* in
+  'kedge kedgectl') publish build-both "$build" <<<"$report" ;;
+  kedgectl) publish build-client "$build" <<<"$report" ;;
+  *) echo "$report" ;;
+esac

@@ -5,7 +5,7 @@
 # usage: estate-kill.sh [ROUNDS]   50
 # env:   KEDGE=PATH                use this binary instead of building a release one
 # needs: cargo, curl, jq, python3
-# makes: results/estate-kill.md
+# makes: "Kill while images are added" in results/faults.md
 set -euo pipefail
 # shellcheck source=lib.sh
 source "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
@@ -53,13 +53,7 @@ for round in $(seq "$rounds"); do
   echo "kill $round: $report"
 done
 
-mkdir -p "$benchmarks/results"
-{
-  echo "# The index of all images after kill -9"
-  echo
-  echo "$(machine); $("$KEDGE" --version). $(made_by)"
-  echo
-  echo "A node was ended $rounds times while images arrived. Each time, when no job was left, the index said the"
-  echo "same as the images. The last time: $report."
-} >"$benchmarks/results/estate-kill.md"
-cat "$benchmarks/results/estate-kill.md"
+publish estate-kill "$(build_of "$KEDGE")" <<TEXT
+A node was killed $rounds times while images were being added. After each kill, once all jobs had finished,
+the index matched the contents of the images. The last check covered $report.
+TEXT

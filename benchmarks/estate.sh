@@ -1,17 +1,16 @@
 #!/usr/bin/env bash
 # Loads the images of the scale benchmark (estate_day.py) once, and measures searches and maintenance tasks.
-# Each part writes its result when it ends. A part that fails keeps its earlier result and writes its output to
-# RESULT.failed, and the next part begins.
+# Each part writes its figures when it ends. A part that fails keeps its earlier figures, and the next part begins.
 #
-#   builds       what the 100th build of one application adds on disk, on a node of its own    results/estate.md
-#   console      time and bytes of each page, when 10,000 images are in                        results/console.md
-#   preview      the preview of one changed rule, when 20,000 are in                           results/preview.md
+#   builds       what the 100th build of one application adds on disk, on a node of its own    results/scale.md
+#   console      time and bytes of each page, when 10,000 images are in                        results/api.md
+#   preview      the preview of one changed rule, when 20,000 are in                           results/policies.md
 #   postgres     the same rows in PostgreSQL, to ask beside the node
-#   questions    start after kill -9, and questions about all images                           results/estate.md
-#   decisions    time until the counts show a bulk decision                                    results/estate.md
-#   policy       time until a policy change has reached all verdicts                           results/estate.md
-#   index        how fast a deleted index comes back                                           results/estate.md
-#   care         backup, restore, new nodes, rolling upgrade; needs room for 4 copies          results/estate-care.md
+#   questions    start after kill -9, and questions about all images                           results/scale.md
+#   decisions    time until the counts show a bulk decision                                    results/scale.md
+#   policy       time until a policy change has reached all verdicts                           results/scale.md
+#   index        how fast a deleted index comes back                                           results/scale.md
+#   care         backup, restore, new nodes, rolling upgrade; needs room for 4 copies          results/operations.md
 #
 # usage: estate.sh [IMAGES]   30000; with a kept folder that has images, those
 # env:   KEDGE, KEDGECTL      use these binaries instead of building release ones
@@ -43,7 +42,7 @@ work=$(realpath -m "${KEEP:-$(mktemp -d)}")
 mkdir -p "$work"
 [ -e "$work/port" ] || [ -z "$(ls -A "$work")" ] || die "$work is neither empty nor kept by this script"
 data=$work/data
-results=$benchmarks/results
+build=$(build_of "$KEDGE")
 node_pid=
 registry_pid=
 failed=()
@@ -59,60 +58,45 @@ is_wanted() { [[ " ${WITHOUT:-} " != *" $1 "* ]]; }
 status() { awk -v name="$1:" '$1 == name { printf "%d", $2 / 1024 }' "/proc/$node_pid/status"; }
 size_mib() { du -sm "$1" 2>/dev/null | cut -f1 || true; } # files of a running node come and go
 loaded() { awk '{ count = $2 } END { print count + 0 }' "$work/batches"; }
-heading() { printf '# %s\n\n%s; %s. %s\n' "$1" "$(machine)" "$("$KEDGE" --version)" "$(made_by)"; }
+holds() { printf 'The node holds %s images with about 350 findings each.\n\n' "$(loaded)"; }
+table() { printf '| Measure | Result |\n|---|---|\n'; }
 start() { start_node "$KEDGE" "$data" "$work/node.log"; }
 stop() { # SIGNAL
   stop_process "$node_pid" "$1"
   node_pid=
 }
 
-# results/estate.md, of the pieces that there are.
-write_estate() {
-  {
-    heading "Questions about all images"
-    echo "$(loaded) images with about 350 findings each, one node, pages of 100 through the REST API. PostgreSQL is asked directly,"
-    printf 'over a socket, by prepared statements.\n\n'
-    [ ! -e "$work/pieces/asked" ] || { cat "$work/pieces/asked" && echo; }
-    printf '| | |\n|---|---|\n'
-    for piece in load questions policy decisions index builds; do
-      [ ! -e "$work/pieces/$piece" ] || cat "$work/pieces/$piece"
-    done
-  } >"$results/estate.md"
-}
-
-# part NAME FILE: what the function measure_NAME prints becomes FILE, unless it fails.
+# part NAME: publishes the output of the function measure_NAME as the block estate-NAME, unless the function fails.
 part() {
   local ended
   is_wanted "$1" || return 0
   log "$1"
   # In a condition, bash would go on after a command of the function has failed.
   set +e
-  (set -e && "measure_$1") | tee "$2.failed"
+  (set -e && "measure_$1") | tee "$work/output"
   ended=$?
   set -e
-  if [ "$ended" = 0 ]; then mv "$2.failed" "$2"; else failed+=("$1") && log "$1 FAILED"; fi
-  [ ! -e "$work/pieces/load" ] || write_estate
+  if [ "$ended" = 0 ]; then
+    mv "$work/output" "$work/pieces/$1"
+    publish "estate-$1" "$build" <"$work/pieces/$1" >/dev/null
+  else
+    failed+=("$1") && log "$1 FAILED"
+  fi
 }
 
 measure_builds() {
   rm -rf "$work/builds" && mkdir "$work/builds"
-  printf '\n## Builds of one application\n\n'
   estate builds "$port" "$work/builds"
 }
-measure_console() {
-  heading "Pages of the console"
-  estate console "$node_url" "$rounds"
-}
-measure_preview() {
-  heading "Preview of a changed policy"
-  estate preview "$node_url"
-}
+measure_console() { estate console "$node_url" "$rounds"; }
+measure_preview() { estate preview "$node_url"; }
 measure_load() {
   local kib
   kib=$(du -sk "$data" 2>/dev/null | cut -f1 || true)
+  holds && table
   estate rates "$node_url" "$work/batches"
-  echo "| memory after loading | $(status VmRSS) MiB |"
-  echo "| on disk | $(calc "$kib / $(loaded)") KiB an image; $((kib / 1024)) MiB: state $(size_mib "$data/state"), \
+  echo "| Memory after loading | $(status VmRSS) MiB |"
+  echo "| Disk usage after loading | $(calc "$kib / $(loaded)") KiB per image; $((kib / 1024)) MiB: state $(size_mib "$data/state"), \
 log $(size_mib "$data/log"), blobs $(size_mib "$data/blobs"), cache $(size_mib "$data/cache") of which index \
 $(size_mib "$data/cache/estate") |"
 }
@@ -121,17 +105,18 @@ measure_questions() {
   whole_s=$(estate whole "$node_url" "$began")
   idle_mib=$(status VmRSS)
   if is_wanted postgres && command -v initdb >/dev/null; then baseline=(postgres); else log "skipping PostgreSQL"; fi
-  estate ask "$node_url" "$rounds" "${baseline[@]}" | tee "$work/asked" >&2
-  mv "$work/asked" "$work/pieces/asked"
-  echo "| memory after a start, highest while asked | $idle_mib MiB, $(status VmHWM) MiB |"
-  echo "| after \`kill -9\`: ready, whole index | $ready_s s, $whole_s s |"
+  holds
+  estate ask "$node_url" "$rounds" "${baseline[@]}"
+  echo && table
+  echo "| Memory after startup, peak during queries | $idle_mib MiB, $(status VmHWM) MiB |"
+  echo "| After \`kill -9\`: time until ready, time until the index is complete | $ready_s s, $whole_s s |"
 }
-measure_decisions() { estate decisions "$node_url"; }
-measure_policy() { estate policy "$node_url"; }
-measure_index() { estate rebuild "$node_url" "$began"; }
+measure_decisions() { holds && table && estate decisions "$node_url"; }
+measure_policy() { holds && table && estate policy "$node_url"; }
+measure_index() { holds && estate rebuild "$node_url" "$began"; }
 measure_care() {
   rm -rf "$work/care" && mkdir "$work/care"
-  heading "Care of $(loaded) images"
+  holds
   estate care "$data" "$work/care"
   rm -rf "$work"/care/data*
 }
@@ -142,7 +127,7 @@ load_until() {
   left=$(awk -v most="${SECONDS_MAX:-600}" '{ most -= $3 } END { print int(most) }' "$work/batches")
   if [ "$(loaded)" -ge "$goal" ] || [ "$left" -le 0 ] || [[ " ${failed[*]} " == *" loading "* ]]; then return; fi
   log "adding images up to $goal"
-  rm -f "$work"/pieces/{load,asked,questions,decisions,policy,index} # they are of fewer images
+  rm -f "$work"/pieces/{load,questions,decisions,policy,index} # they are of fewer images
   NODE_PID=$node_pid REGISTRY_PID=$registry_pid BATCH=$((most < 10000 ? (most + 9) / 10 : 1000)) \
     estate load "$node_url" "$port" "$goal" "$left" "$(loaded)" | tee -a "$work/batches" >&2 || failed+=(loading)
 }
@@ -151,7 +136,7 @@ trap cleanup EXIT
 # The names of the images hold the port.
 [ -e "$work/port" ] || free_port >"$work/port"
 [ -e "$work/password" ] || (umask 077 && echo "estate-$RANDOM-$RANDOM-$RANDOM" >"$work/password")
-mkdir -p "$work/pieces" "$results"
+mkdir -p "$work/pieces"
 touch "$work/batches"
 port=$(<"$work/port")
 most=${1:-$(loaded)}
@@ -172,37 +157,37 @@ until grep -qs '^ready$' "$work/registry.log"; do
 done
 if [ -n "${EARLIER:-}" ]; then
   # The other parts would convert the folder.
-  part care "$results/estate-care.md"
+  part care
   exit "${#failed[@]}"
 fi
-part builds "$work/pieces/builds"
+part builds
 
 start
 estate prepare "$node_url" "$port"
 load_until 10000
 [ "$(loaded)" -gt 0 ] || die "no image was loaded"
-part console "$results/console.md"
+part console
 load_until 20000
-part preview "$results/preview.md"
+part preview
 load_until "$most"
-[ -e "$work/pieces/load" ] || part load "$work/pieces/load"
+[ -e "$work/pieces/load" ] || part load
 
 if is_wanted questions; then
   stop KILL
   began=$(now)
   start
   ready_s=$(calc "$(now) - $began")
-  part questions "$work/pieces/questions"
+  part questions
 fi
-part policy "$work/pieces/policy"
-part decisions "$work/pieces/decisions"
+part policy
+part decisions
 if is_wanted index; then
   stop TERM
   rm -rf "$data/cache/estate"
   began=$(now)
   start
-  part index "$work/pieces/index"
+  part index
 fi
 stop TERM
-part care "$results/estate-care.md"
+part care
 [ "${#failed[@]}" = 0 ] || die "failed: ${failed[*]}"

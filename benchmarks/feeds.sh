@@ -6,7 +6,7 @@
 #                                       as `wget -x` writes it; 3 builds of each kind by default
 # env:   FEEDS=PATH MATCHING=PATH       measure these binaries instead of building release ones
 # needs: cargo, a C compiler
-# makes: results/feeds.md
+# makes: "Advisory storage" and "Matching" in results/feeds.md
 set -euo pipefail
 # shellcheck source=lib.sh
 source "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
@@ -17,22 +17,7 @@ need cargo
 [ -n "${MATCHING:-}" ] || MATCHING=$(release_binary matching)
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
-result=$benchmarks/results/feeds.md
-mkdir -p "$benchmarks/results"
-{
-  echo "# Advisory data in kedge and in SQLite"
-  echo
-  echo "$(machine), load before $(cut -d' ' -f1-3 /proc/loadavg). $(made_by)"
-  echo "Files are in the page cache; one thread. SQLite has indexes on the same keys, no journal," \
-    "a memory map and 256 MiB of cache, and its columns are read but not interpreted."
-  echo
-  "$FEEDS" compare "$1" "$work" --rounds "${2:-3}"
-  echo
-  echo "## Matching"
-  echo
-  echo '```text'
-  KEDGE_FEEDS=$1 "$MATCHING"
-  echo '```'
-} >"$work/result"
-mv "$work/result" "$result"
-cat "$result"
+"$FEEDS" compare "$1" "$work" --rounds "${2:-3}" >"$work/result"
+publish feed-storage "$(checkout_build_of "$FEEDS")" <"$work/result"
+KEDGE_FEEDS=$1 "$MATCHING" images fleet >"$work/result"
+code_block <"$work/result" | publish matching "$(checkout_build_of "$MATCHING")"

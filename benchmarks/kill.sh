@@ -10,7 +10,7 @@
 #        SEED                          seed of the random moments; printed, so that a run can be
 #                                      repeated as far as timing allows
 # needs: cargo, curl, docker-registry, jq, skopeo
-# makes: results/kill.md, when everything held
+# makes: "Kill during an analysis" in results/faults.md, if every check passed
 # exit:  0 only if every check held and at least half of the kills hit a running analysis.
 set -euo pipefail
 # shellcheck source=lib.sh
@@ -137,7 +137,7 @@ for calibration in 1 2 3; do
   check_acknowledged
   stop_process "$node_pid" TERM
 done
-echo "seed $seed; an undisturbed analysis takes $analysis_s s; $(uname -m), $(nproc) cores" | say
+echo "seed $seed; an undisturbed analysis takes $analysis_s s" | say
 up restarted
 
 first_kib=0 hits=0
@@ -177,16 +177,9 @@ stop_process "$node_pid" TERM
 node_pid=
 [ $((hits * 2)) -ge "$rounds" ] ||
   die "only $hits of $rounds kills hit a running analysis: that proves too little"
-echo "$rounds kills, $hits of them during the analysis; every analysis done once, nothing missing" | say
-mkdir -p "$benchmarks/results"
+echo "$rounds kills, $hits of them during the analysis; every analysis completed once, and no data was lost" | say
 {
-  echo "# kill -9 at a random moment of an analysis"
+  echo "The image is \`$(basename "$layout")\`."
   echo
-  echo "$(machine); image \`$(basename "$layout")\`, $("$KEDGE" --version). $(made_by)"
-  echo "\"attempts 2\" means that the kill hit the running analysis, \"attempts 1\" that it came before"
-  echo "or after. A node takes its own interrupted jobs back when it starts."
-  echo
-  echo '```text'
-  cat "$work/report"
-  echo '```'
-} >"$benchmarks/results/kill.md"
+  code_block <"$work/report"
+} | publish kill "$(build_of "$KEDGE")" >/dev/null

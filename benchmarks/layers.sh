@@ -8,7 +8,7 @@
 #        NEXT=PATH                        a node whose catalogers have other versions: takes the first
 #                                         one's place and analyses the same image again
 # needs: curl, docker-registry, jq, python3, skopeo
-# makes: results/layers.md
+# makes: "Cached layers" in results/sbom.md
 set -euo pipefail
 # shellcheck source=lib.sh
 source "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
@@ -75,19 +75,9 @@ analyse() {
   layer_gets=$(($(gets "$name") - layer_gets))
 }
 
-result=$benchmarks/results/layers.md
-mkdir -p "$benchmarks/results"
+result=$work/result
 row() { printf '| %s | %s | %s |\n' "$1" "$layer_gets" "$took_ms" >>"$result"; }
-{
-  echo "# Layers that a running node knows"
-  echo
-  echo "$(machine). $(made_by)"
-  echo
-  echo "Time of the job in the node, with manifest and configuration from a registry on loopback."
-  echo
-  echo "| image, in this order | layers pulled | ms |"
-  echo "|---|---|---|"
-} >"$result"
+printf '| Image, in this order | Layers pulled | Time, ms |\n|---|---|---|\n' >"$result"
 
 push "$corpus/oci/app" bench/app:1
 variants app top 1
@@ -95,9 +85,9 @@ variants app config 21
 start "$KEDGE"
 "$KEDGECTL" registry add "127.0.0.1:$port" --secure-connection=false >/dev/null
 analyse app:1
-row "\`app\`, five layers, for the first time"
+row "\`app\`, five layers, first analysis"
 analyse top:1
-row "another top layer, the others the same"
+row "Different top layer, other layers unchanged"
 times=()
 pulled=0
 for number in $(seq 21); do
@@ -108,12 +98,12 @@ done
 layer_gets=$pulled
 took_ms=$(printf '%s\n' "${times[@]}" | sort -n | awk '{ v[NR] = $1 }
   END { printf "%s (%s–%s)", v[int((NR + 1) / 2)], v[1], v[NR] }')
-row "the same layers, 21 images of another configuration: median (least–most)"
+row "Same layers, 21 images with different configurations: median (min–max)"
 if [ -n "${NEXT:-}" ]; then
   stop_process "$node_pid" TERM
   start "$NEXT"
   analyse app:1 --force
-  row "\`app\` again, by a node whose catalogers have other versions"
+  row "\`app\`, reanalyzed with different cataloger versions"
 fi
 
 # Resident memory of the node and the processes that it analyses in, in KiB.
@@ -145,9 +135,10 @@ if [ -d "$corpus/oci/debian-fat" ]; then
   took=$(calc "$(now) - $began")
   {
     echo
-    echo "Eight images of $(du -sm "$corpus/oci/debian-fat" | cut -f1) MB (compressed) that share no" \
-      "layer, submitted at once under default settings: $took s; the node and its analysis" \
-      "processes had $((idle / 1024)) MiB before and at most $((peak / 1024)) MiB."
+    echo "Eight images of $(du -sm "$corpus/oci/debian-fat" | cut -f1) MB (compressed) with no shared layers," \
+      "submitted at once with default settings, took"
+    echo "$took s. The node and its analysis processes used $((idle / 1024)) MiB before the test and" \
+      "$((peak / 1024)) MiB at the peak."
   } >>"$result"
 fi
-cat "$result"
+publish layers "$(build_of "$KEDGE")" <"$result"

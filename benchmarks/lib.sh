@@ -3,6 +3,7 @@
 
 benchmarks=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 repo=$(dirname "$benchmarks")
+invocation=("$0" "$@")
 
 die() { echo "${0##*/}: $*" >&2; exit 1; }
 
@@ -110,34 +111,37 @@ now() { printf '%s\n' "${EPOCHREALTIME/,/.}"; }
 # calc EXPRESSION: arithmetic with fractions.
 calc() { awk "BEGIN { printf \"%.3f\", $1 }"; }
 
-# machine: what a result was measured on.
-machine() {
-  echo "$(nproc) cores, $(sed -n 's/^model name.*: //p' /proc/cpuinfo | head -n 1), kernel $(uname -r)"
+# build_of PROGRAM: prints the version and profile of kedge or kedgectl.
+build_of() { python3 "$benchmarks/results_page.py" build "$1"; }
+
+# checkout_build_of PROGRAM: the same for a program of this crate. It has no version, so the checkout's is used.
+checkout_build_of() {
+  local version
+  version=$(sed -n 's/^version = "\(.*\)"/\1/p' "$repo/Cargo.toml")+$(git -C "$repo" rev-parse --short=12 HEAD)
+  python3 "$benchmarks/results_page.py" build "$1" "$version"
 }
 
-# made_by: the line that says how to repeat a result, and how old it is.
-made_by() { echo "Made by \`benchmarks/${0##*/}\` on $(date -u +%F)."; }
+# publish NAME BUILD: prints standard input, and replaces the block NAME in results/ with it (results_page.py).
+publish() {
+  local figures
+  figures=$(cat)
+  printf '%s\n' "$figures"
+  [ -n "$2" ] || die "failed to read the version of the measured program"
+  python3 "$benchmarks/results_page.py" write "$1" "$2" "${invocation[@]}" <<<"$figures"
+}
 
-# prove RESULT PROOF [ARGUMENT…]: runs a proof of the binary `prove` with the node's binary and
-# appends its report to results/RESULT.md, whose first part of a run truncates it. KEDGE and
-# PROVE name binaries; without them release ones are built.
-prove() {
-  local result proof=$2 report
-  result=$benchmarks/results/$1.md
-  shift 2
+code_block() { printf '%s\n' '```text' "$(cat)" '```'; }
+
+# run_proof PROOF [ARGUMENT…]: runs a proof of the binary `prove`, and sets `report`. KEDGE and PROVE name the
+# binaries; without them, both are built.
+run_proof() {
   [ -n "${KEDGE:-}" ] || KEDGE=$(release_binary kedge)
   [ -n "${PROVE:-}" ] || PROVE=$(release_binary prove)
-  report=$("$PROVE" "$proof" --kedge "$KEDGE" "$@") || die "$proof failed"
-  mkdir -p "$benchmarks/results"
-  {
-    # A second part of the same run goes below the first.
-    if [ -n "${prove_began:-}" ]; then echo; fi
-    printf '%s\n' "$report"
-    echo
-    made_by
-  } >"$result.part"
-  if [ -n "${prove_began:-}" ]; then cat "$result.part" >>"$result"; else cp "$result.part" "$result"; fi
-  rm "$result.part"
-  prove_began=yes
-  printf '%s\n' "$report"
+  report=$("$PROVE" "$1" --kedge "$KEDGE" "${@:2}") || die "$1 failed"
+}
+
+# prove NAME PROOF [ARGUMENT…]: runs a proof, and publishes its report as the block NAME.
+prove() {
+  run_proof "${@:2}"
+  publish "$1" "$(build_of "$KEDGE")" <<<"$report"
 }

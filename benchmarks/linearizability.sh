@@ -5,7 +5,7 @@
 # usage: linearizability.sh [MINUTES]    30 minutes
 # env:   KEDGE=PATH PROVE=PATH MKIMAGE=PATH  use these binaries instead of building release ones
 # needs: docker-registry, skopeo; without them there are no analyses, and that is said
-# makes: results/linearizability.md
+# makes: "Linearizability" in results/faults.md
 set -euo pipefail
 # shellcheck source=lib.sh
 source "$(dirname "${BASH_SOURCE[0]}")/lib.sh"

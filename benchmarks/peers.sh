@@ -6,7 +6,7 @@
 # usage: peers.sh [ROUNDS [SECONDS]]    5 rounds of 8 s for each pair of clients and value size: 22 minutes.
 #        Shorter turns differ by a quarter from run to run.
 # needs: etcd (Debian: etcd-server); without it only kedge is measured, and that is said
-# makes: results/peers.md
+# makes: "Replicated writes" in results/cluster.md
 set -euo pipefail
 # shellcheck source=lib.sh
 source "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
@@ -18,5 +18,5 @@ else
   echo "!!! etcd is not installed: kedge is measured alone" >&2
 fi
 turns=(--rounds "${1:-5}" --seconds "${2:-8}")
-prove peers load "${turns[@]}" "${etcd[@]}"
-prove peers load "${turns[@]}" "${etcd[@]}" --connections 512 --clients 128,512
+prove peers-16 load "${turns[@]}" "${etcd[@]}"
+prove peers-512 load "${turns[@]}" "${etcd[@]}" --connections 512 --clients 128,512

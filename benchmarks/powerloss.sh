@@ -3,11 +3,11 @@
 #
 # usage: powerloss.sh [CUTS]    100 cuts of each kind
 # needs: cc
-# makes: results/powerloss.md
+# makes: "Power loss" in results/faults.md
 set -euo pipefail
 # shellcheck source=lib.sh
 source "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 
 need cc
-prove powerloss powerloss --victims one --rounds "${1:-100}"
-prove powerloss powerloss --victims all --rounds "${1:-100}"
+prove powerloss-one powerloss --victims one --rounds "${1:-100}"
+prove powerloss-all powerloss --victims all --rounds "${1:-100}"

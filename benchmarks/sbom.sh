@@ -11,7 +11,7 @@
 #                                      of PyPI; made when it is not there. Without it kedge and the
 #                                      hashing floor run alone
 # needs: cargo, curl, docker-registry, jq, skopeo, GNU time; python3 with pip for the peers
-# makes: results/sbom.md. Every run is a new
+# makes: "SBOM generation" in results/sbom.md. Every run is a new
 #        process with an empty cache; the programs take turns, so that a machine whose speed drifts
 #        is unfair to none. The SBOMs stay in KEEP=DIR when that is given (packages.py reads them).
 # The $ in single quotes below are awk's.
@@ -110,17 +110,15 @@ run_peers() { # LAYOUT NAME RUN
   rm -rf "$fresh"
 }
 
-result=$benchmarks/results/sbom.md
-mkdir -p "$benchmarks/results"
+result=$work/result
+build=$(build_of "$KEDGECTL")
+# For packages.py.
+echo "$build" >"$sboms/build.txt"
 {
-  echo "# SBOM of images from a registry on loopback, cold, beside peers and floors"
-  echo
-  echo "$(machine), load before $(cut -d' ' -f1-3 /proc/loadavg)."
-  echo "kedgectl $("$KEDGECTL" --version | awk '{ print $NF }'), $(rustc --version), $runs runs each," \
-    "in turns; median (smallest–largest). $(made_by)"
+  echo "Each tool runs $runs times. kedge is built with $(rustc --version)."
   if [ -n "${PEERS:-}" ]; then
-    echo "Syft $("$PEERS/bin/syft" --version | awk '{ print $NF }')," \
-      "Trivy $("$PEERS/bin/trivy" --version | awk 'NR == 1 { print $NF }'), both as on PyPI."
+    echo "Syft $("$PEERS/bin/syft" --version | awk '{ print $NF }') and" \
+      "Trivy $("$PEERS/bin/trivy" --version | awk 'NR == 1 { print $NF }') are the builds published on PyPI."
   fi
 } >"$result"
 
@@ -138,14 +136,14 @@ for image in "$corpus"/oci/*/; do
   jq -e . "$sboms/$name.kedge.json" >/dev/null || die "kedgectl printed no JSON for $name"
   {
     echo
-    echo "## $name"
+    echo "### $name"
     echo
     echo "$("$FLOOR" "${image%/}"), $(du -sm "${image%/}" | cut -f1) MB compressed."
     echo
-    echo "| | wall s | CPU s | peak RSS MiB | wall, as a multiple of kedge's | packages |"
+    echo "| Tool | Wall time, s | CPU time, s | Peak RSS, MiB | Wall time relative to kedge | Packages |"
     echo "|---|---|---|---|---|---|"
-    row "$name" isal "floor: inflate only (ISA-L, 2 at a time)"
-    row "$name" floor "floor: inflate, hash blob and tar"
+    row "$name" isal "Baseline: decompress only (ISA-L, 2 at a time)"
+    row "$name" floor "Baseline: decompress, hash blob and tar"
     row "$name" kedge "kedgectl sbom generate"
     row "$name" trivy "trivy image"
     row "$name" syft "syft scan"
@@ -154,4 +152,4 @@ for image in "$corpus"/oci/*/; do
   rm -rf "$work/registry"
   "$benchmarks/images/registry.sh" start "$port" "$work/registry"
 done
-cat "$result"
+publish sbom "$build" <"$result"

@@ -2,7 +2,7 @@
 # A fourth node joins three that hold a large state.
 #
 # usage: snapshot.sh [MIB]    1024 MiB of state
-# makes: results/snapshot.md
+# makes: "Snapshot transfer" in results/cluster.md
 set -euo pipefail
 # shellcheck source=lib.sh
 source "$(dirname "${BASH_SOURCE[0]}")/lib.sh"

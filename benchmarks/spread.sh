@@ -6,7 +6,7 @@
 # usage: spread.sh MIRROR_DIR      a folder for each upstream host, then the upstream's own path
 # env:   KEDGE=PATH KEDGECTL=PATH  measure these binaries instead of building release ones
 # needs: root, ip (Debian: iproute2), curl, jq, python3
-# makes: results/spread.md
+# makes: "Feed replication" in results/feeds.md
 set -euo pipefail
 # shellcheck source=lib.sh
 source "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
@@ -106,13 +106,10 @@ same() { [ "$(generation "$1")" = "$newest" ]; }
 kib() { if [ "$1" -gt 1 ]; then calc "($(sent "$1") - ${before[$1]}) / 1024"; else echo –; fi; }
 sync_feeds
 first=$newest
-result=$benchmarks/results/spread.md
 {
-  echo "# One node fetches, all serve"
+  echo "The generation is \`${first:0:16}\`."
   echo
-  echo "$(machine). Generation \`${first:0:16}\`. $(made_by)"
-  echo
-  echo "| node | may go out | serves it after | finds a record after | KiB sent to it | tries to leave its network |"
+  echo "| Node | Outbound access | Serves the generation after | Finds a record after | KiB received | Outbound attempts |"
   echo "|---|---|---|---|---|---|"
   for node in 1 2 3; do
     until_true 120 same "$node"
@@ -132,14 +129,13 @@ result=$benchmarks/results/spread.md
   sync_feeds
   [ "$newest" != "$first" ] || die "a changed record made no new generation"
   echo
-  echo "With one record changed:"
+  echo "After one record changes:"
   echo
-  echo "| node | serves it after | KiB sent to it |"
+  echo "| Node | Serves the generation after | KiB received |"
   echo "|---|---|---|"
   for node in 1 2 3; do
     until_true 120 same "$node"
     echo "| $node | $(calc "$(now) - $began") s | $(kib "$node") |"
   done
 } >"$work/result"
-mv "$work/result" "$result"
-cat "$result"
+publish spread "$(build_of "$KEDGE")" <"$work/result"

@@ -3,10 +3,15 @@
 # finalized: from each of the given programs straight to this one.
 #
 # usage: upgrade.sh OLD_KEDGE…   binaries of earlier releases, such as one for each cluster version
-# makes: results/upgrade.md
+# makes: "Rolling upgrade" in results/operations.md
 set -euo pipefail
 # shellcheck source=lib.sh
 source "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 
 [ $# -gt 0 ] || die "usage: upgrade.sh OLD_KEDGE…"
-for old in "$@"; do prove upgrade upgrade --from "$old"; done
+reports=
+for old in "$@"; do
+  run_proof upgrade --from "$old"
+  reports+=$report$'\n\n'
+done
+publish upgrade "$(build_of "$KEDGE")" <<<"$reports"
