@@ -91,10 +91,10 @@ def main() -> None:
         for thread in threads:
             thread.join()
     rate = sum(client.sent for client in clients) / (time.monotonic() - began)
-    print(f"The certificate and its key replaced {count} times under {rate:.0f} requests a second. New connections")
-    print(f"have the new one after at most {max(waits):.1f} s.\n")
-    print("| connections | requests | failed |\n|---|---|---|")
-    for name, is_kept in (("a new one for each request", False), ("kept", True)):
+    print(f"The TLS certificate and its key were replaced {count} times under a load of {rate:.0f} requests per second. New")
+    print(f"connections received the new certificate after at most {max(waits):.1f} s.\n")
+    print("| Connections | Requests | Failed |\n|---|---|---|")
+    for name, is_kept in (("New connection per request", False), ("Persistent", True)):
         some = [client for client in clients if client.is_kept == is_kept]
         print(f"| {name} | {sum(it.sent for it in some)} | {sum(len(it.failures) for it in some)} |")
     failures = {failure for client in clients for failure in client.failures}

@@ -7,7 +7,7 @@ usage: admission.py KEDGE KEDGECTL [SECONDS [PODS]]     60 seconds for each row,
 env:   RATE=200      questions a second
        PORT=21300    first of eleven ports on loopback
 needs: python3, openssl; nothing leaves the machine
-makes: Markdown on standard output
+makes: Markdown on standard output, and "Admission latency" in results/integrations.md
 """
 
 import http.client
@@ -27,6 +27,7 @@ from typing import Any
 
 import applications
 import large
+import results_page
 from large import PASSWORD, PORT
 
 RATE = int(os.environ.get("RATE", "200"))
@@ -219,12 +220,12 @@ def reported(node):
 def measure_pods(api, agent, node, pods):
     """Pods are listed at the start, and again after a time: what that takes shows as the peak."""
     seconds = until(lambda: reported(node) >= pods, "the inventory")
-    print(f"\n| {pods:,} pods | MiB | peak |\n| --- | --- | --- |")
-    for name, process in [("agent", agent.process), ("node", node.process)]:
+    print(f"\n| Process, with {pods:,} pods | Memory, MiB | Peak, MiB |\n| --- | --- | --- |")
+    for name, process in [("Agent", agent.process), ("Node", node.process)]:
         print(f"| {name} | {memory(process.pid, 'VmRSS')} | {memory(process.pid, 'VmHWM')} |")
     api.add(pod(pods, "new"))
     shown = until(lambda: reported(node) > pods, "a new pod")
-    print(f"\nReported whole after {seconds:.0f} s; a new pod after {shown:.1f} s.", flush=True)
+    print(f"\nThe complete inventory was reported after {seconds:.0f} s. A new pod was reported after {shown:.1f} s.", flush=True)
 
 
 def measure_death(kedge: str, folder: pathlib.Path, seconds: int, processes: list[Any]) -> None:
@@ -251,14 +252,14 @@ def measure_death(kedge: str, folder: pathlib.Path, seconds: int, processes: lis
     killer = threading.Timer(seconds / 3, leader.stop)
     killer.start()
     connect = lambda: http.client.HTTPConnection("127.0.0.1", next(ports), timeout=30)
-    load("two of three nodes, during a leader's death", connect, path, seconds)
+    load("Two of three nodes, while the leader is killed", connect, path, seconds)
     killer.join()
     until(lambda: any(applications.leads(node) for node in others), "another leader")
 
 
 def main(kedge, kedgectl, seconds="60", pods="100000"):
     seconds, pods = int(seconds), int(pods)
-    with tempfile.TemporaryDirectory() as folder:
+    with results_page.recording("admission", kedge), tempfile.TemporaryDirectory() as folder:
         folder, processes = pathlib.Path(folder), []
         try:
             large.registry()
@@ -270,15 +271,15 @@ def main(kedge, kedgectl, seconds="60", pods="100000"):
             agent = Agent(kedgectl, folder, node)
             processes.append(agent.process)
             measure_pods(api, agent, node, pods)
-            print(f"\n| {RATE} questions a second | answers | failures | p50 ms | p99 ms | longest |")
+            print(f"\n| Target, at {RATE} requests per second | Responses | Failures | p50 ms | p99 ms | Maximum, ms |")
             print("| --- | --- | --- | --- | --- | --- |")
             plain = lambda: http.client.HTTPConnection("127.0.0.1", PORT, timeout=30)
-            load("a node, first time", plain, path, 10)
-            load("a node, warm", plain, path, seconds)
-            load("an agent in front of it", agent.connect, path, seconds)
+            load("Node, cold", plain, path, 10)
+            load("Node, warm", plain, path, seconds)
+            load("Agent in front of the node", agent.connect, path, seconds)
             node.process.terminate()
             node.process.wait()
-            load("the agent, node stopped", agent.connect, path, seconds)
+            load("Agent, with the node stopped", agent.connect, path, seconds)
             assert agent.process.poll() is None, (folder / "agent.log").read_text()
             agent.process.terminate()
             measure_death(kedge, folder / "three", seconds, processes)

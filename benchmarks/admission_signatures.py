@@ -4,7 +4,7 @@
 usage: admission_signatures.py KEDGE [SECONDS]     30 seconds for each row
 env:   RATE and PORT, as for admission.py
 needs: python3, cosign 3, docker-registry; nothing leaves the machine
-makes: Markdown on standard output
+makes: Markdown on standard output, and "Admission latency" in results/integrations.md
 """
 
 import http.client
@@ -17,6 +17,7 @@ from typing import Any
 
 import applications
 import large
+import results_page
 import signing
 from admission import API, RATE, TAGS, load, review, until
 
@@ -61,7 +62,7 @@ def measure(kedge: str, directory: pathlib.Path, seconds: int, processes: list[s
 
 def main(kedge: str, seconds: str = "30") -> None:
     processes: list[subprocess.Popen[bytes]] = []
-    with tempfile.TemporaryDirectory() as directory:
+    with results_page.recording("admission-signatures", kedge), tempfile.TemporaryDirectory() as directory:
         try:
             measure(kedge, pathlib.Path(directory), int(seconds), processes)
         finally:

@@ -5,7 +5,7 @@ while the leader of three nodes is killed.
 usage: applications.py KEDGE [findings] [kill] [large]   KEDGE: the program; all when none is named
 env:   PORT=21400                                        first of seven ports on loopback
 needs: python3; nothing leaves the machine: SBOMs and feeds are made here
-makes: Markdown on standard output
+makes: Markdown on standard output, and "Applications" in results/api.md
 """
 
 import base64
@@ -21,6 +21,8 @@ import sys
 import tempfile
 import threading
 import time
+
+import results_page
 
 PORT = int(os.environ.get("PORT", "21400"))
 PASSWORD = "benchmark-1"
@@ -145,8 +147,8 @@ def measure_findings(program, folder):
             assert status == 200, answer[:500]
             return seconds * 1000, answer
 
-        print("| question | first | p50 | p99 | answer |\n| --- | --- | --- | --- | --- |")
-        for name, path in [("findings, each once", f"{ours}/findings"), ("vulnerabilities as Anchore has them", theirs)]:
+        print("| Query | First request | p50 | p99 | Response size |\n| --- | --- | --- | --- | --- |")
+        for name, path in [("Deduplicated findings", f"{ours}/findings"), ("Vulnerabilities in Anchore's format", theirs)]:
             first, answer = timed(path)
             times = sorted(timed(path)[0] for _ in range(300))
             size = f"{len(answer) / 1e6:.1f} MB"
@@ -166,8 +168,9 @@ def measure_findings(program, folder):
             times.append(milliseconds)
             now, spare = spare, now
         times.sort()
-        print(f"| findings after an image was replaced | {times[-1]:.0f} ms | {times[25]:.0f} ms | {times[49]:.0f} ms | |")
-        print(f"\n{IMAGES} images with 400 packages, {SOURCES} SBOMs with 100; peak memory {node.memory('VmHWM')} MiB\n")
+        print(f"| Findings after an image was replaced | {times[-1]:.0f} ms | {times[25]:.0f} ms | {times[49]:.0f} ms | |")
+        print(f"\nThe queries cover {IMAGES} images with 400 packages each and {SOURCES} SBOMs with 100 packages each.")
+        print(f"Peak memory was {node.memory('VmHWM')} MiB.\n")
     finally:
         node.stop()
 
@@ -216,8 +219,8 @@ def measure_kill(program, folder):
             digests = [row["image_digest"] for row in items]
             assert sorted(digests) == sorted(set(sent)) and len(digests) == SBOMS, len(digests)
         again = sum(count > 1 for count in tries)
-        print(f"{SBOMS} SBOMs from {CLIENTS} clients in {seconds:.1f} s, the leader of three nodes killed meanwhile:")
-        print(f"{SBOMS} images, each once, on both others; {again} were sent more than once\n")
+        print(f"{CLIENTS} clients imported {SBOMS} SBOMs in {seconds:.1f} s while the leader of a three-node cluster was killed.")
+        print(f"Both surviving nodes had all {SBOMS} images, without duplicates. Clients sent {again} of the SBOMs more than once.\n")
     finally:
         for node in nodes:
             node.stop()
@@ -238,7 +241,7 @@ def measure_large(program, folder):
     try:
         node.ok("POST", "/v2/system/feeds")
         import_id = node.ok("POST", "/v2/imports/images", {})["uuid"]
-        print("| SBOM | seconds | memory before | peak |\n| --- | --- | --- | --- |")
+        print("| SBOM | Seconds | Memory before | Peak |\n| --- | --- | --- | --- |")
         for megabytes in (100, 1_000):
             path = folder / "large.json"
             with open(path, "w") as out:
@@ -271,7 +274,7 @@ def measure_large(program, folder):
 def main(program, *wanted):
     parts = {"findings": measure_findings, "kill": measure_kill, "large": measure_large}
     for name in wanted or parts:
-        with tempfile.TemporaryDirectory() as folder:
+        with results_page.recording(f"applications-{name}", program), tempfile.TemporaryDirectory() as folder:
             folder = pathlib.Path(folder)
             feeds(folder / "mirror")
             parts[name](program, folder)

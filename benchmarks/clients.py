@@ -5,7 +5,7 @@ and what the Jenkins plugin asks.
 usage: clients.py KEDGE ANCHORE_CLI   the programs
 env:   PORT=21400                     first of ten ports on loopback
 needs: python3, unshare (util-linux); in a network of its own, see contract_world.py
-makes: Markdown on standard output; ends with 1 when a command did not do what it says
+makes: Markdown on standard output, and "Published clients" in results/contract.md; exit status 1 if a command failed
 """
 
 import json
@@ -16,6 +16,7 @@ import sys
 import tempfile
 import time
 
+import results_page
 from contract_world import PASSWORD, REGISTRY, SINK, World, alone
 
 
@@ -29,7 +30,7 @@ class Client:
             "ANCHORE_CLI_USER": "admin",
             "ANCHORE_CLI_PASS": PASSWORD,
         }
-        print("| command | exit | result |\n| --- | --- | --- |")
+        print("| Command | Exit code | Output |\n| --- | --- | --- |")
 
     def run(self, command, expect="", code=0, answer=""):
         """The output must have the text `expect`."""
@@ -190,12 +191,12 @@ def jenkins(world):
     for row in found:
         [row[member] for member in ("vuln", "severity", "package", "fix", "url", "inherited_from_base")]
     told = f"{'/'.join(tag[:2])}:{tag[2]}: {verdict['final_action']}, {len(rows)} findings; {len(found)} vulnerabilities"
-    print(f"| the Jenkins plugin's calls | 0 | {told} |", flush=True)
+    print(f"| Requests of the Jenkins plugin | 0 | {told} |", flush=True)
 
 
 def main(program, anchore_cli):
     alone()
-    with tempfile.TemporaryDirectory() as folder:
+    with results_page.recording("clients", program) as output, tempfile.TemporaryDirectory() as folder:
         world = World(program, folder)
         try:
             client = Client(anchore_cli, world, pathlib.Path(folder))
@@ -209,6 +210,7 @@ def main(program, anchore_cli):
             client.run("image del --all", "registry.example.com", answer="y\n")
         finally:
             world.stop()
+        output.is_valid = not client.bad
     sys.exit(1 if client.bad else 0)
 
 

@@ -73,10 +73,10 @@ def rates(url: str, file: pathlib.Path) -> None:
     costs = ", ".join(f"{span[3] * 1000 / count:.0f} ms" for count, span in zip(counts, spans))
     helpers = ", ".join(f"{used * 1000 / counts[0]:.1f} ms" for used in spans[0][4:])
     failed = Client(url).get("/kedge/v1/images?limit=1&analysis_status=analysis_failed")["total"]
-    print(f"| images analysed and judged a second: all, first {counts[1]:,.0f}, last {counts[2]:,.0f} | {each_s} |")
-    print(f"| processor time of the node for an image: the same | {costs} |")
-    print(f"| processor time of registry and loader for an image, on the same cores | {helpers} |")
-    print(f"| analyses that failed | {failed} |")
+    print(f"| Images analyzed and evaluated per second: overall, first {counts[1]:,.0f}, last {counts[2]:,.0f} | {each_s} |")
+    print(f"| Node CPU time per image, for the same three ranges | {costs} |")
+    print(f"| CPU time per image of the registry and the loader, on the same cores | {helpers} |")
+    print(f"| Failed analyses | {failed} |")
 
 
 def check(url):
@@ -104,7 +104,7 @@ def check(url):
             page = answer["next_page"]
         if found != (truth := installed[name]):
             sys.exit(f"{name} is in {len(truth)} images, the index says {len(found)}: {answer['kedge_looked_at']}")
-    print(f"{len(own)} images, {len(names)} packages compared")
+    print(f"{len(own)} images and compared {len(names)} packages")
 
 
 def main(arguments):

@@ -128,33 +128,33 @@ class Care:
         wait_until("the node is at rest", lambda: client.is_whole() and client.is_idle())
         self.tags = [image["image_detail"][0]["full_tag"] for image in client.get("/kedge/v1/images")["images"]]
         self.serving = [node]
-        with self.step("nothing, to compare with"):
+        with self.step("Idle (baseline)"):
             time.sleep(QUIET_S)
-        with self.step("backup, verified"):
+        with self.step("Backup with verification"):
             self.run(kedgectl(node.url, "system", "backup", "-o", str(file), "--quiet"))
         self.serving = []
         node.stop()
 
     def restore(self, node: Node, file: pathlib.Path) -> None:
-        with self.step(f"restore of {file.stat().st_size / 2**20:,.0f} MiB, until the node is ready"):
+        with self.step(f"Restore of {file.stat().st_size / 2**20:,.0f} MiB, until the node is ready"):
             self.run([os.environ["KEDGE"], "restore", str(file), "--data-dir", str(node.data)])
             node.start(EARLIER)
         file.unlink()
         self.serving = [node]
-        with self.step("then until its index is whole"):
+        with self.step("Then, until its index is complete"):
             wait_until("the index is whole", Client(node.url).is_whole)
 
     def join(self, node: Node) -> None:
         first, number = self.serving[0], len(self.serving) + 1
         token = json.loads(Client(first.url).call("POST", "/kedge/v1/cluster/tokens", {"valid_minutes": 60}))
-        with self.step(f"node {number} joins, until it has caught up and votes"):
+        with self.step(f"Node {number} joins, until it has caught up and is a voter"):
             node.launch("join", first.peer, "--token", token["token"])
             self.wait_caught_up(node, number)
-        with self.step("then until its index is whole"):
+        with self.step("Then, until its index is complete"):
             wait_until("the index is whole", Client(node.url).is_whole)
         # None is missing before it has looked, either.
         half = gauge(first, "blobs") // 2
-        with self.step("then until it has all stored documents"):
+        with self.step("Then, until it has all blobs"):
             wait_until("it has all blobs", lambda: gauge(node, "blobs") > half and not gauge(node, "blobs_missing"))
         self.serving.append(node)
 
@@ -163,7 +163,7 @@ class Care:
             status = Client(node.url).get("/kedge/v1/cluster/status")
             return bool(status["leader"] == status["node"])
 
-        with self.step(f"{len(nodes)} nodes {what} one by one, the leader last, each until its index is whole"):
+        with self.step(f"Rolling {what} of {len(nodes)} nodes, leader last, waiting for each index to be complete"):
             for node in sorted(nodes, key=leads):
                 node.stop()
                 node.launch("up", program=program)
@@ -171,11 +171,11 @@ class Care:
                 wait_until("the index is whole", Client(node.url).is_whole)
 
     def upgrade(self) -> None:
-        self.restart("taken back to the earlier program", self.serving[1:], EARLIER)
-        self.restart("upgraded", self.serving)
+        self.restart("downgrade", self.serving[1:], EARLIER)
+        self.restart("upgrade", self.serving)
         url = self.serving[0].url
         status = Client(url).get("/kedge/v1/cluster/status")
-        with self.step(f"finalized, from cluster version {status['level']} to {status['level_available']}"):
+        with self.step(f"Finalize, from cluster version {status['level']} to {status['level_available']}"):
             self.run(kedgectl(url, "cluster", "finalize", "--yes"))
             for node in self.serving:
                 self.wait_caught_up(node, len(self.serving))
@@ -191,12 +191,8 @@ def care(data: pathlib.Path, folder: pathlib.Path) -> None:
     copies = [Node(folder / f"data{number}", folder / f"node{number}.log") for number in (1, 2, 3)]
     own.nodes = [loaded, *copies]
     if EARLIER:
-        print("An earlier release makes the backup and runs the first node, until the upgrade.")
-    print("All nodes share this machine's cores and disk. Memory is the peak of the largest")
-    print(f"process. The others are one client that rests {PAUSE_S * 1000:.0f} ms between requests: an image by its tag, pages of")
-    print("images, and a write. When a node refuses, it asks the next; that time counts, and after")
-    print(f"{PATIENCE_S} s the request has failed.\n")
-    print("| step | minutes | memory | other requests | p50 | p99 | failed |\n|---|---|---|---|---|---|---|", flush=True)
+        print("The previous version creates the backup, and runs on the first node until the upgrade.\n")
+    print("| Step | Minutes | Memory | Background requests | p50 | p99 | Failed |\n|---|---|---|---|---|---|---|", flush=True)
     with contextlib.ExitStack() as stack:
         for node in own.nodes:
             stack.callback(node.stop)
@@ -207,4 +203,4 @@ def care(data: pathlib.Path, folder: pathlib.Path) -> None:
         if EARLIER:
             own.upgrade()
         else:
-            own.restart("restarted", copies)
+            own.restart("restart", copies)

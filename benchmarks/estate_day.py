@@ -12,6 +12,8 @@ advisory in every image also includes 25 admission requests per second. A restar
 Several builds run in turn. The script prints a Markdown table with the ratio of the first to the last, and exits
 with status 1 if a check failed. Nodes read feeds from a generated mirror, and make no outside connection.
 
+A successful run of one build with 3,000 or 30,000 images, without --without-faults, updates results/scale.md.
+
 needs: Linux, python3, PostgreSQL
 """
 
@@ -36,6 +38,7 @@ import estate_postgres
 import estate_recovery as recovery
 import estate_triage as triage
 import estate_workloads as workloads
+import results_page
 from estate_advisories import Advisories, Advisory
 from estate_client import FINDINGS, Client, Node, add_images, kedgectl, login, percentiles
 from estate_events import Expectation, Measurement, measure, measure_start
@@ -44,6 +47,7 @@ from estate_table import Figures, format_value, markdown
 
 HERE = pathlib.Path(__file__).parent
 BATCH = 1_000
+PUBLISHED_IMAGE_COUNTS = (3_000, 30_000)
 # Workloads expire 30 minutes after their report.
 INVENTORY_INTERVAL_S = 600
 # The triage task of a node pauses for up to 63 s between runs.
@@ -346,7 +350,13 @@ def main() -> int:
         ]
 
     print(markdown(results))
-    return int(any(figures.failures for figures in results))
+    if any(figures.failures for figures in results):
+        return 1
+
+    (build, *others) = options.builds
+    if build.is_dir() and not others and not options.without_faults and options.images in PUBLISHED_IMAGE_COUNTS:
+        results_page.write(f"day-{options.images}", results_page.describe_build(build / "kedge"), markdown(results))
+    return 0
 
 
 if __name__ == "__main__":

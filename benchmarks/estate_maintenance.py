@@ -1,4 +1,4 @@
-"""Measures an index rebuild, a policy change and bulk decisions. Each prints rows of a Markdown table."""
+"""Measures an index rebuild, a policy change and bulk decisions. Each prints Markdown."""
 
 import json
 import time
@@ -8,9 +8,9 @@ from estate_client import FINDINGS, WAIT_MAX_S, Client, percentiles, wait_until
 PAUSE_S = 0.05
 DECIDED_FINDINGS = 10_000
 REQUESTS = {
-    "image list": "/kedge/v1/images?limit=100",
-    "package search": "/v2/query/images/by-package?name=part-0500&limit=100",
-    "findings list": "/kedge/v1/findings?limit=50",
+    "Image list": "/kedge/v1/images?limit=100",
+    "Package search": "/v2/query/images/by-package?name=part-0500&limit=100",
+    "Findings list": "/kedge/v1/findings?limit=50",
 }
 
 
@@ -26,11 +26,12 @@ def rebuild(url: str, began: float) -> None:
             client.call("GET", path)
             times[name].append((time.monotonic() - sent) * 1000)
             time.sleep(PAUSE_S)
-    print(f"| Index rebuild | {time.time() - began:.1f} s |")
+    print(f"A node that starts without its index rebuilds it in {time.time() - began:.1f} s. Meanwhile, one client sent these requests:")
+    print("\n| Request | Count | p50 | p99 |\n|---|---|---|---|")
     for name, own in times.items():
         if own:
             _, p50, p99 = percentiles(own)
-            print(f"| Meanwhile, {name}: p50, p99, requests | {p50:.0f} ms, {p99:.0f} ms, {len(own)} |")
+            print(f"| {name} | {len(own):,} | {p50:.0f} ms | {p99:.0f} ms |")
 
 
 def decide(client: Client, scope: str) -> None:

@@ -67,10 +67,9 @@ def console(url: str, rounds: int) -> None:
     wait_until("the index is whole", api.is_whole)
     digests = [image["image_digest"] for image in api.get("/kedge/v1/images?limit=1000")["images"]]
     assets = sum(len(client.call("GET", asset)) for asset in links(client, "/console/", "/console/assets/.*"))
-    print(f"{api.total():,} images with about 350 findings each, one node. One client with a session asks over loopback; the time")
-    print("runs until the last byte. Pages of one thing show another each time. Bytes are those of the largest body,")
-    print(f"with gzip; a first visit adds {assets / 1000:.1f} KB of style, script and icon.\n")
-    print("| page | asked | p50 | p99 | bytes | first visit |\n|---|---|---|---|---|---|")
+    print(f"The node holds {api.total():,} images with about 350 findings each, and no workloads. A first visit adds")
+    print(f"{assets / 1000:.1f} KB for the stylesheet, script and icon.\n")
+    print("| Page | Requests | p50 | p99 | Size | First visit |\n|---|---|---|---|---|---|")
     for name, addresses in pages(client, digests).items():
         times: list[float] = []
         size, refusals = 0, set()
@@ -81,7 +80,7 @@ def console(url: str, rounds: int) -> None:
             size = max(size, len(data))
             refusals |= {status} - {200}
         _, p50, p99 = percentiles(times)
-        note = f" **answered {sorted(refusals)}**" if refusals else ""
+        note = f" **returned {sorted(refusals)}**" if refusals else ""
         sizes = f"{size / 1000:.1f} KB | {(size + assets) / 1000:.1f} KB"
         print(f"| `{name}`{note} | {len(times)} | {p50:.1f} ms | {p99:.1f} ms | {sizes} |", flush=True)
 
@@ -92,10 +91,8 @@ def preview(url: str) -> None:
     active = next(policy for policy in client.get("/v2/policies?detail=true") if policy["active"])["policy"]
     rules = next(own for own in active["rule_sets"] if own.get("artifact_type", "image") == "image")["rules"]
     next(rule for rule in rules if rule["trigger"] == "package" and rule["action"].upper() == "STOP")["action"] = "WARN"
-    print(f"{client.total():,} images with about 350 findings each, one node. `kedgectl policy preview` of the default policy, in which")
-    print("the rule that stops images with high or critical vulnerabilities only warns. A preview that runs out of time")
-    print("keeps what it has read, so it is repeated until three in all have looked at every image.\n")
-    print("| run | seconds | since the first began | images looked at | other verdict |\n|---|---|---|---|---|")
+    print(f"The node holds {client.total():,} images with about 350 findings each.\n")
+    print("| Run | Seconds | Cumulative seconds | Images evaluated | Changed verdicts |\n|---|---|---|---|---|")
     whole, first = 0, time.monotonic()
     for run in range(1, 61):
         began, call = time.monotonic(), kedgectl(url, "policy", "preview", "-", "-o", "json", "--quiet")
@@ -139,11 +136,9 @@ def builds(port: int, folder: pathlib.Path) -> None:
             after.append(sizes(node.data))
     finally:
         node.stop()
-    print("What a build of one application adds to a node that has the builds before it. Each has another program in the")
-    print("layer of its 30 npm modules, and every tenth updates a package. State, log and the index in the cache grow in")
-    print("steps: for them only the mean says something.\n")
-    print(f"| build | {' | '.join(FOLDERS)} | all | all, in blocks of the disk |\n|---|---|---|---|---|---|---|")
-    rows = [("1", 0, 1), ("2", 1, 2), ("99", 98, 99), ("100, with an update", 99, 100), ("mean of 51 to 100", 50, 100)]
+    print("Each build has a different binary in the layer that holds its 30 npm modules, and every tenth build updates a package.\n")
+    print(f"| Build | {' | '.join(map(str.capitalize, FOLDERS))} | Total | Total in disk blocks |\n|---|---|---|---|---|---|---|")
+    rows = [("1", 0, 1), ("2", 1, 2), ("99", 98, 99), ("100, with an update", 99, 100), ("Mean of 51 to 100", 50, 100)]
     for name, start, end in rows:
         *added, blocks = [(now - then) / (end - start) for now, then in zip(after[end], after[start])]
         print(f"| {name} | " + " | ".join(f"{size / 1000:.1f} KB" for size in (*added, sum(added), blocks)) + " |")

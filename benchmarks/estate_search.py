@@ -128,7 +128,7 @@ def compare(url: str, rounds: int, has_postgres: bool) -> None:
     image_count = client.total()
     tags = [image["image_detail"][0]["full_tag"] for image in client.get("/kedge/v1/images?limit=1000")["images"]]
 
-    headings = [f"Query ({image_count:,} images)", "First", "p50", "p99", "Rows"]
+    headings = ["Query", "First", "p50", "p99", "Rows"]
     if has_postgres:
         headings += ["PostgreSQL: first", "p50", "p99", "Ratio of p50, p99"]
 

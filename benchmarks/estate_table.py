@@ -46,7 +46,7 @@ def build_cells(name: str, builds: list[Figures]) -> list[str]:
 def markdown(builds: list[Figures]) -> str:
     last = builds[-1]
     names = dict.fromkeys(name for build in reversed(builds) for name in build.rows)
-    headings = [f"{last.image_count:,} images", *(build.version for build in builds)]
+    headings = [f"{last.image_count:,} images", *(build.version if len(builds) > 1 else "Result" for build in builds)]
     if len(builds) > 1:
         headings.append("Ratio of first to last")
     lines = table(headings, [build_cells(name, builds) for name in names])
@@ -56,7 +56,7 @@ def markdown(builds: list[Figures]) -> str:
         for name, other_ms in last.postgres.items():
             own_ms = last.rows[name][0]
             rows.append([name, format_value(other_ms, "ms"), format_value(own_ms, "ms"), f"{other_ms / own_ms:.1f}"])
-        lines += ["", *table(["Query", last.postgres_description, last.version, "Ratio"], rows)]
+        lines += ["", *table(["Query", last.postgres_description, last.version if len(builds) > 1 else "kedge", "Ratio"], rows)]
 
     for build in builds:
         for failure in build.failures:

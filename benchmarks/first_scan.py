@@ -5,24 +5,30 @@ usage: first_scan.py KEDGECTL MIRROR WORK_DIR [--baseline OLD_KEDGECTL] [--only 
        first_scan.py --serve PORT MIRROR
 needs: a mirror directory (docs/reference/feeds.md) with the record counts of the upstreams and with
        advisories for the packages in TARGETS; openssl, GNU time and GNU timeout
-makes: a Markdown table on standard output; each row's output, requests and report in WORK_DIR;
+makes: Markdown tables on standard output; each row's output, requests and report in WORK_DIR;
        an index of NVD's records in MIRROR.nvd.sqlite
 
 Each target is scanned with `--fail-on high` and an empty cache. The mirror is served on loopback at
 100 Mbit/s in total, with 50 ms per request and 100 ms per connection. NVD's hosts deliver 100 kB/s per
 connection. `all` syncs every default feed, and exceeds the default timeout without `--fast-nvd`. `shared`
 and `--next-day` need the database from `all`.
+
+A run of all targets at the default speeds updates "First scan" in results/feeds.md. With `--fast-nvd`, `all`, `shared`
+and `--next-day` update "Full database". A table is not published if one of its commands fails.
 """
 
 import argparse
+import contextlib
 import json
 import shutil
 import subprocess
 import threading
 import time
+from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
+import results_page
 from first_scan_upstream import BYTES_PER_SECOND, Upstream
 
 SYSTEM_PACKAGES = "curl openssl glibc systemd krb5 libxml2 expat tiff perl git bash zlib sqlite3 gnutls28 pcre2".split()
@@ -42,10 +48,18 @@ TARGETS = {
         for it in SYSTEM_PACKAGES
     ],
 }
+TITLES = {
+    "alpine": "Alpine",
+    "debian-python": "Debian with Python packages",
+    "ubuntu": "Ubuntu 24.04",
+    "sles": "SLES 15 SP6",
+    "debian-npm": "Debian with npm packages",
+    "ubi": "UBI 9",
+}
 WITH_UNRATED = ("alpine", "debian-python", "debian-npm")
 KERNEL_HEADERS = "pkg:deb/ubuntu/linux-libc-dev@6.8.0-31.31?upstream=linux&distro=ubuntu-24.04"
 
-COLUMNS = ["seconds", "CPU seconds", "peak MiB", "downloaded MB", "written MB", "findings", "unrated", "exit code"]
+COLUMNS = ["Seconds", "CPU seconds", "Peak MiB", "Downloaded MB", "Written MB", "Findings", "Unrated", "Exit code"]
 
 Command = list[str | Path]
 
@@ -67,9 +81,18 @@ class Bench:
     work: Path
     upstream: Upstream
     timeout_seconds: int
+    failure_count: int = 0
+
+    @contextlib.contextmanager
+    def table(self, name: str, program: Path, is_published: bool) -> Iterator[None]:
+        earlier_failures = self.failure_count
+        with results_page.recording(name, program, is_published) as output:
+            print(f"\n| Scenario | {' | '.join(COLUMNS)} |\n{'|---' * (len(COLUMNS) + 1)}|")
+            yield
+            output.is_valid &= self.failure_count == earlier_failures
 
     def locate(self, title: str, suffix: str) -> Path:
-        return self.work / f"{title.replace(',', '').replace(' ', '-')}.{suffix}"
+        return self.work / f"{title.replace(',', '').replace('`', '').replace(' ', '-')}.{suffix}"
 
     def clear_cache(self, home: str) -> None:
         shutil.rmtree(self.work / home, ignore_errors=True)
@@ -97,6 +120,8 @@ class Bench:
         user, system, peak_kib, block_count = map(float, usage.read_text().split())
         figures = [seconds, user + system, peak_kib / 1024, self.upstream.sent_bytes / 1e6, block_count * 512 / 1e6]
         result = "timeout" if seconds >= self.timeout_seconds else str(code)
+        # Exit code 2 is a failed gate, which is the expected result of most scans.
+        self.failure_count += result not in ("0", "2")
         cells = [title, *(f"{it:.1f}" for it in figures), *count_findings(report), result]
         print(f"| {' | '.join(cells)} |", flush=True)
 
@@ -116,35 +141,35 @@ class Bench:
 
 def measure_first_scan(bench: Bench, target: str, program: Path, baseline: Path | None) -> None:
     bench.clear_cache(target)
-    bench.scan(f"first scan, {target}", target, program, TARGETS[target])
+    bench.scan(TITLES[target], target, program, TARGETS[target])
 
     # A gate that has not failed yet needs the same data as a filter on severities.
     if target in WITH_UNRATED:
         bench.clear_cache(target)
-        bench.scan(f"with all ratings, {target}", target, program, TARGETS[target], "--severity", "unknown")
+        bench.scan(f"{TITLES[target]}, with all ratings", target, program, TARGETS[target], "--severity", "unknown")
 
     if baseline:
         bench.clear_cache(f"old-{target}")
-        bench.scan(f"baseline, {target}", f"old-{target}", baseline, TARGETS[target])
+        bench.scan(f"{TITLES[target]}, baseline", f"old-{target}", baseline, TARGETS[target])
 
 
 def measure_full_sync(bench: Bench, program: Path) -> None:
     bench.clear_cache("all")
-    bench.run("all default feeds", "all", [program, "db", "update"])
-    bench.run("update without changes", "all", [program, "db", "update"])
-    bench.scan("scan with linux-libc-dev", "all", program, [*TARGETS["ubuntu"], KERNEL_HEADERS])
+    bench.run("All default feeds", "all", [program, "db", "update"])
+    bench.run("Update without changes", "all", [program, "db", "update"])
+    bench.scan("Scan with `linux-libc-dev`", "all", program, [*TARGETS["ubuntu"], KERNEL_HEADERS])
 
 
 def measure_shared_copy(bench: Bench, program: Path) -> None:
     key, public = bench.work / "key.pem", bench.work / "key.pub"
     subprocess.run(["openssl", "genpkey", "-algorithm", "ed25519", "-out", key], check=True)
     subprocess.run(["openssl", "pkey", "-in", key, "-pubout", "-out", public], check=True)
-    bench.run("publish", "all", [program, "db", "publish", bench.work / "served/shared", "--key", key])
+    bench.run("Publish", "all", [program, "db", "publish", bench.work / "served/shared", "--key", key])
 
     flags: Command = ["--feeds-from", f"{bench.upstream.url}/shared", "--feeds-keys", public]
     for target, purls in TARGETS.items():
         bench.clear_cache("none")
-        bench.scan(f"scan of a shared copy, {target}", "none", program, purls, *flags)
+        bench.scan(f"Scan of a shared copy, {TITLES[target]}", "none", program, purls, *flags)
 
 
 def parse_arguments() -> argparse.Namespace:
@@ -189,20 +214,25 @@ def main() -> None:
     threading.Thread(target=upstream.serve_forever, daemon=True).start()
 
     bench = Bench(work, upstream, args.timeout)
-    print(f"| | {' | '.join(COLUMNS)} |\n{'|---' * (len(COLUMNS) + 1)}|")
+    targets = [target for target in TARGETS if target in args.only]
+    is_standard = not (args.baseline or args.fast_nvd or args.plain_nvd)
 
-    for target in TARGETS:
-        if target in args.only:
-            measure_first_scan(bench, target, program, args.baseline and args.baseline.resolve())
+    if targets:
+        with bench.table("first-scan", program, is_standard and targets == list(TARGETS)):
+            for target in targets:
+                measure_first_scan(bench, target, program, args.baseline and args.baseline.resolve())
     if "all" in args.only:
-        measure_full_sync(bench, program)
+        with bench.table("feed-sync", program, args.fast_nvd):
+            measure_full_sync(bench, program)
     if "shared" in args.only:
-        measure_shared_copy(bench, program)
+        with bench.table("feed-shared", program, args.fast_nvd):
+            measure_shared_copy(bench, program)
 
     if args.next_day:
         subprocess.run(args.next_day, shell=True, check=True, stdout=subprocess.DEVNULL)
         upstream.prepare()
-        bench.run("a typical day", "all", [program, "db", "update"])
+        with bench.table("feed-day", program, args.fast_nvd):
+            bench.run("Update after a typical day", "all", [program, "db", "update"])
 
 
 if __name__ == "__main__":

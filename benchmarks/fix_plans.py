@@ -5,9 +5,9 @@ usage: fix_plans.py KEDGECTL MIRROR WORK_DIR [PROJECT…]
 needs: root, debootstrap, pip 22.3 or later, npm, Maven, Go and Cargo, each with its own configuration.
 
 MIRROR is a directory of feeds, as for `kedgectl db update --mirror`. WORK_DIR keeps the database and the Debian root
-for the next run, and each project's files, plans and log. The script prints the table of results/fix-plans.md, then
-every difference, and the time that the plan adds to each scan. The installed packages are vulnerable, and the script
-does not run the projects.
+for the next run, and each project's files, plans and log. The script prints a table, every difference, and the time
+that the plan adds to each scan. If all projects ran, it updates the fix plan sections of results/policies.md. The
+installed packages are vulnerable, and the script does not run the projects.
 """
 
 from __future__ import annotations
@@ -28,6 +28,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+import results_page
+
 Json = dict[str, Any]
 Findings = Counter[tuple[str, str]]  # (vulnerability, package)
 
@@ -38,6 +40,7 @@ DEBIAN_11_0 = {
 }
 DPKG_STATUS = "var/lib/dpkg/status"
 TIMED_ROUNDS = 41
+TOOLS = {"pip": "pip -V", "npm": "npm -v", "Maven": "mvn -v", "Go": "go version", "Cargo": "cargo -V"}
 
 
 def stop_rule(comparison: str, severity: str) -> Json:
@@ -398,6 +401,15 @@ def compare(before: Findings, steps: list[Json], actual: Findings) -> list[str]:
     return [f"{label}: {', '.join(' in '.join(it) for it in sorted(side))}" for label, side in sides.items() if side]
 
 
+def tool_versions() -> str:
+    versions = []
+    for name, command in TOOLS.items():
+        output = subprocess.run(command, shell=True, capture_output=True, text=True, check=False).stdout
+        if version := re.search(r"\d+(\.\d+)+", output):
+            versions.append(f"{name} {version[0]}")
+    return ", ".join(versions)
+
+
 def main() -> None:
     names = sys.argv[4:]
     if len(sys.argv) < 4 or not set(names) <= {project.name for project in PROJECTS}:
@@ -405,20 +417,30 @@ def main() -> None:
     bench = Bench(*(Path(argument).resolve() for argument in sys.argv[1:4]))
     differences: list[str] = []
     built: list[Project] = []
-    print("| Project | Required steps | Before | Required: predicted | Actual | All: predicted | Actual |")
-    print("| --- " * 7 + "|")
-    for project in PROJECTS:
-        if project.name in names or not names:
-            try:
-                print(f"| `{project.name}` | {' | '.join(bench.measure(project, differences))} |", flush=True)
-                built.append(project)
-            except NotRun as error:
-                differences.append(f"{project.name} was not run: {error}")
-    print("", *differences, sep="\n")
+    with results_page.recording("fix-plans", bench.kedgectl) as output:
+        print(f"The package managers are {tool_versions()} and Debian 11's apt.\n")
+        print("| Project | Required steps | Before | Required: predicted | Actual | All: predicted | Actual |")
+        print("| --- " * 7 + "|")
+        for project in PROJECTS:
+            if project.name in names or not names:
+                try:
+                    print(f"| `{project.name}` | {' | '.join(bench.measure(project, differences))} |", flush=True)
+                    built.append(project)
+                except NotRun as error:
+                    differences.append(f"{project.name} was not run: {error}")
+        print("", *(f"- {difference}" for difference in differences), sep="\n")
+        output.is_valid = built == list(PROJECTS)
     print("\n| Project | Scan | The plan adds | Share |\n| --- | --- | --- | --- |")
+    scans, shares = [], []
     for project in built:
         scan, added = bench.time_scans(project)
+        scans.append(scan)
+        shares.append(added / scan)
         print(f"| `{project.name}` | {scan:.0f} ms | {added:.1f} ms | {added / scan:.1%} |")
+    if output.is_valid:
+        with results_page.recording("fix-plan-scans", bench.kedgectl):
+            print(f"\nOn the {len(built)} projects above, `--fix-plan` adds {statistics.median(shares):.1%} to a scan in the median,")
+            print(f"and {max(shares):.1%} at most. The scans take {min(scans):.0f} to {max(scans):.0f} ms.")
 
 
 if __name__ == "__main__":

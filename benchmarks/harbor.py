@@ -11,19 +11,17 @@ env:   PORT=22000                    first of 30 ports on loopback
        NEW=62 CROWD=100 KNOWN=1000   artifacts of these parts
        KEEP                          a new folder for data and logs, which stays
 needs: python3, openssl, PostgreSQL, redis-server, docker-registry; images and feeds are made here
-makes: Markdown on standard output; results/harbor.md, too, when no part is named. Exits with 1 when a scan
+makes: Markdown on standard output; "Harbor" in results/integrations.md, too, if no part is named. Exits with 1 when a scan
        failed, a known image was pulled, or a pull was not answered as the policy says
 """
 
 import concurrent.futures
 import contextlib
 import dataclasses
-import datetime
 import functools
 import json
 import os
 import pathlib
-import platform
 import re
 import signal
 import statistics
@@ -37,12 +35,12 @@ from typing import Any
 import estate_feeds
 import estate_images
 import estate_packages
+import results_page
 from estate_advisories import Advisories
 from harbor_stack import ADMIN, CORE, INDEX, MANIFEST, PASSWORD, REGISTRY
 from harbor_stack import Balancer, Harbor, Node, Repository, ask, call, url, wait_until
 
 NEW, CROWD, KNOWN = (int(os.environ.get(*it)) for it in [("NEW", 62), ("CROWD", 100), ("KNOWN", 1000)])
-HERE = pathlib.Path(__file__).parent
 ADVISORIES = Advisories()
 KILLS, SCANS_OF_A_KILL = 4, 10
 REPORT = "application/vnd.security.vulnerability.report; version=1.1"
@@ -82,14 +80,14 @@ class Run:
         self.harbor.api("PATCH", f"/scanners/{scanner}", {"is_default": True})
         name = self.harbor.api("GET", f"/scanners/{scanner}/metadata").json()["scanner"]
         self.section("One image")
-        self.row("the output of `kedgectl install harbor`, sent as it is", f"registered as {name['name']} {name['version']}")
+        self.row("Output of `kedgectl install harbor`, sent unchanged", f"registered as {name['name']} {name['version']}")
 
     def say(self, line: str) -> None:
         print(line, flush=True)
         self.lines.append(line)
 
-    def section(self, title: str) -> None:
-        self.say(f"\n## {title}\n\n| | |\n| --- | --- |")
+    def section(self, title: str, method: str = "") -> None:
+        self.say(f"\n### {title}\n\n{method}| Measure | Result |\n| --- | --- |")
 
     def row(self, what: str, seen: str, is_good: bool = True) -> None:
         self.is_good &= is_good
@@ -186,12 +184,12 @@ def measure_cycle(run: Run) -> None:
     repository.push_images([number])
     scans = run.scans(1, lambda: run.scan(repository, number))
     found = run.findings(repository, number)
-    seen = f"{scans.outcome()} in {scans.seconds:.1f} s; Harbor shows {len(found)} findings of {finding_count(number)}"
-    run.row("scan", seen, len(found) == finding_count(number))
+    seen = f"{scans.outcome()} in {scans.seconds:.1f} s; Harbor shows {len(found)} of {finding_count(number)} findings"
+    run.row("Scan", seen, len(found) == finding_count(number))
     scans = run.scans(1, lambda: run.scan(repository, number, "sbom"))
     overview = run.harbor.api("GET", f"{repository.artifacts}/{number}?with_sbom_overview=true").json()
     sbom = run.harbor.api("GET", f"{repository.artifacts}/{overview['sbom_overview']['sbom_digest']}/additions/sbom").json()
-    seen = f"{scans.outcome()} in {scans.seconds:.1f} s; Harbor keeps {sbom['spdxVersion']} with {len(sbom['packages'])} packages"
+    seen = f"{scans.outcome()} in {scans.seconds:.1f} s; Harbor stores {sbom['spdxVersion']} with {len(sbom['packages'])} packages"
     run.row("SBOM", seen, len(sbom["packages"]) >= len(estate_packages.packages(number)))
 
 
@@ -209,7 +207,7 @@ def measure_index(run: Run) -> None:
     scans = run.scans(2, lambda: run.scan(repository, "both"))
     counts = [len(run.findings(repository, entry["digest"])) for entry in entries]
     seen = f"{scans.outcome()}; {counts[0]} and {counts[1]} findings"
-    run.row("an index of two platforms", seen, counts == list(map(finding_count, numbers)))
+    run.row("Image index with two platforms", seen, counts == list(map(finding_count, numbers)))
     # "Scan all" would scan its images twice.
     run.harbor.api("DELETE", repository.artifacts.removesuffix("/artifacts"))
 
@@ -221,17 +219,17 @@ def measure_new(run: Run) -> None:
     pulled = run.harbor.blobs_pulled()
     scans, processor = run.scan_all(NEW)
     run.section(f'"Scan all" over {NEW} new artifacts, ten workers')
-    run.row("scans", scans.outcome(), not scans.failures)
-    run.row("from the order to the last report", f"{scans.seconds:.1f} s, {NEW / scans.seconds:.1f} a second (goal 5)")
-    run.row("Harbor's pause of 2 s before it asks for a report, alone", f"{-(-NEW // 10) * 2} s")
-    run.row('reports that were "not ready" when Harbor asked', str(scans.asked_again))
-    run.row("layers and configurations pulled", str(run.harbor.blobs_pulled() - pulled))
-    run.row("processor time", processor)
+    run.row("Scans", scans.outcome(), not scans.failures)
+    run.row("Time from the request to the last report", f"{scans.seconds:.1f} s, {NEW / scans.seconds:.1f} per second (goal 5)")
+    run.row("Time due only to Harbor's 2 s delay before it requests a report", f"{-(-NEW // 10) * 2} s")
+    run.row('Reports that were "not ready" when Harbor requested them', str(scans.asked_again))
+    run.row("Layers and configurations pulled", str(run.harbor.blobs_pulled() - pulled))
+    run.row("CPU time", processor)
 
 
 def answer_times(balancer: Balancer, method: str) -> str:
     times = [it.ended - it.began for it in balancer.requests if it.method == method]
-    return f"p50 {statistics.median(times):.2f} s, longest {max(times):.2f} s"
+    return f"p50 {statistics.median(times):.2f} s, maximum {max(times):.2f} s"
 
 
 def measure_crowd(run: Run) -> None:
@@ -243,13 +241,13 @@ def measure_crowd(run: Run) -> None:
     steps = [(it.began, 1) for it in balancer.requests if it.method == "POST"]
     steps += [(it.ended, -1) for it in balancer.requests if it.status not in (202, 302)]
     at_once = max(sum(step for at, step in steps if at <= now) for now, _ in steps)
-    run.section(f"{CROWD} scans of new images at once, {CROWD} workers")
-    run.row("scans", scans.outcome(), not scans.failures)
-    run.row("open at the node at one time", str(at_once))
-    run.row("different logins for the registry", str(len({it.login for it in balancer.requests} - {""})))
-    run.row("from the first scan to the last report", f"{max(steps)[0] - min(steps)[0]:.1f} s")
-    run.row("answer to a scan (Harbor waits 5 s)", answer_times(balancer, "POST"))
-    run.row("answer to a question for a report", answer_times(balancer, "GET"))
+    run.section(f"{CROWD} concurrent scans of new images, {CROWD} workers")
+    run.row("Scans", scans.outcome(), not scans.failures)
+    run.row("Concurrent scans on the node", str(at_once))
+    run.row("Distinct registry credentials", str(len({it.login for it in balancer.requests} - {""})))
+    run.row("Time from the first scan to the last report", f"{max(steps)[0] - min(steps)[0]:.1f} s")
+    run.row("Response time for a scan request (Harbor's timeout is 5 s)", answer_times(balancer, "POST"))
+    run.row("Response time for a report request", answer_times(balancer, "GET"))
 
 
 def measure_known(run: Run) -> None:
@@ -279,11 +277,11 @@ def measure_known(run: Run) -> None:
     count, pulled = run.artifact_count(), run.harbor.blobs_pulled()
     scans, processor = run.scan_all(count)
     pulled = run.harbor.blobs_pulled() - pulled
-    run.section(f'"Scan all" over {count:,} known artifacts, {CROWD} workers')
-    run.row("scans", scans.outcome(), not scans.failures)
-    run.row("layers and configurations pulled (goal 0)", str(pulled), pulled == 0)
-    run.row("from the order to the last report", f"{scans.seconds:.1f} s, {count / scans.seconds:.1f} a second")
-    run.row("processor time", processor)
+    run.section(f'"Scan all" over {count:,} already analyzed artifacts, {CROWD} workers')
+    run.row("Scans", scans.outcome(), not scans.failures)
+    run.row("Layers and configurations pulled (goal 0)", str(pulled), pulled == 0)
+    run.row("Time from the request to the last report", f"{scans.seconds:.1f} s, {count / scans.seconds:.1f} per second")
+    run.row("CPU time", processor)
 
 
 def measure_kill(run: Run) -> None:
@@ -291,11 +289,12 @@ def measure_kill(run: Run) -> None:
     nodes += [Node(run.stack, run.kedge, run.folder).up(nodes[0]) for _ in range(2)]
     balancer = Balancer(run.stack, nodes)
     repository = run.project("kill", nodes[0], balancer.port)
-    run.section(f"Three nodes behind a balancer, {SCANS_OF_A_KILL} scans; `kill -9` of a node that has just taken one on")
-    for role in ["a follower", "the leader"] * (KILLS // 2):
+    method = f"Three nodes run behind a load balancer. During {SCANS_OF_A_KILL} scans, a node that has just accepted a scan is killed"
+    run.section("Node failure", f"{method}\nwith `kill -9`.\n\n")
+    for role in ["Follower killed", "Leader killed"] * (KILLS // 2):
         wait_until("three nodes vote", lambda: all(node.cluster()["voters_reachable"] == 3 for node in nodes))
         views = [(node, node.cluster()) for node in nodes]
-        victim = next(node for node, view in views if (view.get("leader") == view["node"]) == (role == "the leader"))
+        victim = next(node for node, view in views if (view.get("leader") == view["node"]) == (role == "Leader killed"))
         numbers = run.numbers(SCANS_OF_A_KILL)
         repository.push_images(numbers)
         balancer.requests.clear()
@@ -305,7 +304,7 @@ def measure_kill(run: Run) -> None:
         is_whole = all(len(run.findings(repository, number)) == finding_count(number) for number in numbers)
         seconds = max(it.ended for it in balancer.requests) - min(it.began for it in balancer.requests)
         longest = max(it.ended - it.began for it in balancer.requests)
-        seen = f"{scans.outcome()} in {seconds:.1f} s; longest answer {longest:.1f} s"
+        seen = f"{scans.outcome()} in {seconds:.1f} s; slowest response {longest:.1f} s"
         run.row(role, seen, is_killed and is_whole and not scans.failures)
         victim.kill()
         victim.up()
@@ -329,12 +328,14 @@ def measure_policy(run: Run) -> None:
     call(node.port, "PUT", "/v2/policies/one?active=true", {"policy_id": "one", "active": True}, login)
     repository.push_images([stopped, allowed])
     run.scans(2, lambda: [run.scan(repository, number) for number in (stopped, allowed)])
-    run.section('`severities = "policy"`, and Harbor prevents images with critical findings')
+    method = 'kedge runs with `severities = "policy"`, and Harbor is set to block images with critical findings.\n\n'
+    run.section("Blocking pulls by policy", method)
     for number, what, status in [(stopped, "stops", 412), (allowed, "allows", 200)]:
         critical = [it["id"] for it in run.findings(repository, number) if it["severity"] == "Critical"]
         answer = repository.pull(number)
-        seen = f"critical by the advisories {len(vulnerabilities(number, 'critical'))}, in Harbor {len(critical)}; a pull is answered {answer.status}"
-        run.row(f"an image that the policy {what}", seen, answer.status == status and bool(critical) == (status == 412))
+        seen = f"critical findings: {len(vulnerabilities(number, 'critical'))} according to the advisories, {len(critical)} in Harbor"
+        seen += f"; a pull returns {answer.status}"
+        run.row(f"Image that the policy {what}", seen, answer.status == status and bool(critical) == (status == 412))
     node.kill()
 
 
@@ -370,14 +371,14 @@ def measure_shared(run: Run) -> None:
 
         dev, prod = (repository.pull(number).status for repository in repositories.values())
         seen = f"a pull returns {prod} for the stopped image and {dev} for the other"
-        run.row(f"Scanned in the order {', '.join(order)}", seen, (dev, prod) == (200, 412))
+        run.row(f"The {'allowed' if order[0] == 'dev' else 'stopped'} image is scanned first", seen, (dev, prod) == (200, 412))
 
     critical = {it["id"] for it in run.findings(repositories["prod"], number) if it["severity"] == "Critical"}
     items = [{"cve_id": name} for name in critical]
     project = {"metadata": {"reuse_sys_cve_allowlist": "false"}, "cve_allowlist": {"items": items}}
     run.harbor.api("PUT", "/projects/shared", project)
     status = repositories["prod"].pull(number).status
-    run.row("Its `POLICY-` items are in the project's allowlist", f"a pull returns {status}", status == 200)
+    run.row("The project's allowlist has the `POLICY-` items", f"a pull returns {status}", status == 200)
     node.kill()
 
 
@@ -387,13 +388,9 @@ PARTS |= {"known": measure_known, "kill": measure_kill, "policy": measure_policy
 
 def head(run: Run) -> str:
     version = run.harbor.api("GET", "/systeminfo").json()["harbor_version"].strip("-")
-    processor = re.findall(r"model name.*: (.*)", pathlib.Path("/proc/cpuinfo").read_text()) or [platform.machine()]
     about = run.harbor.programs / "about.md"
-    return f"""# Nodes as Harbor's scanner
+    return f"""Harbor reports version {version}. The images are small, and have about 350 findings each.
 
-Made by `benchmarks/harbor.py` on {datetime.date.today()}: {os.cpu_count()} cores, {processor[0]}.
-Harbor {version} (core, job service, registry, Redis, PostgreSQL without `fsync`) shares them with the nodes.
-Harbor is driven through its API, without its web pages. The images are small, and have about 350 findings each.
 {about.read_text() if about.exists() else ""}"""
 
 
@@ -403,13 +400,19 @@ def main(programs: list[str], wanted: list[str]) -> int:
         folder = pathlib.Path(os.environ.get("KEEP") or stack.enter_context(tempfile.TemporaryDirectory())).resolve()
         folder.mkdir(exist_ok=True)
         run = Run(stack, folder, [os.path.abspath(path) for path in programs])
+        build = results_page.describe_build(run.kedge)
+        shared_start = None
         for name, measure in PARTS.items():
             if name in wanted or not wanted:
                 began = time.monotonic()
+                if name == "shared":
+                    shared_start = len(run.lines)
                 measure(run)
                 print(f"{name} took {time.monotonic() - began:.0f} s", file=sys.stderr)
-        if not wanted:
-            (HERE / "results/harbor.md").write_text(head(run) + "\n".join(run.lines) + "\n")
+        if run.is_good and not wanted:
+            results_page.write("harbor", build, "\n".join([head(run).strip(), *run.lines[:shared_start]]))
+        if run.is_good and shared_start is not None:
+            results_page.write("harbor-shared", build, "\n".join(run.lines[shared_start:]))
         return 0 if run.is_good else 1
 
 

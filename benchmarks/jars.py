@@ -3,8 +3,8 @@
 
 usage: jars.py KEDGECTL WORK_DIR
 needs: mvn, and a local database (`kedgectl db update`)
-makes: a Markdown table on standard output. The exit status is 1 if a finding of the local database
-       is lost.
+makes: a Markdown table on standard output, and "Names of Java archives" in results/accuracy.md. The exit
+       status is 1 if a finding of the local database is lost.
 
 Maven resolves PROJECTS into WORK_DIR/repository, where the path of a jar gives its true coordinates.
 The jars are copied to one directory, so that kedge sees only their file names and contents. Findings are
@@ -21,6 +21,8 @@ import sys
 from pathlib import Path
 from typing import Any
 
+import results_page
+
 BOOT_PARENT = (
     "<parent><groupId>org.springframework.boot</groupId><artifactId>spring-boot-starter-parent"
     "</artifactId><version>2.6.2</version><relativePath/></parent>"
@@ -29,6 +31,7 @@ STARTERS = (
     "web data-jpa security actuator thymeleaf validation webflux data-redis data-mongodb amqp "
     "oauth2-client test"
 )
+ADVISORIES = {"local": "the local database", "synthetic": "one synthetic advisory for each JAR"}
 PROJECTS = {
     "boot": "".join(f"org.springframework.boot:spring-boot-starter-{it} " for it in STARTERS.split())
     + """org.springframework.kafka:spring-kafka org.postgresql:postgresql mysql:mysql-connector-java
@@ -113,6 +116,10 @@ def synthetic_database(kedgectl: str, work: Path, truth: set[Coordinates]) -> di
     return environment
 
 
+def count_and_names(names: list[str]) -> str:
+    return f"{len(names)} ({', '.join(sorted(set(names)))})" if names else "0"
+
+
 def main(kedgectl: str, work: Path) -> int:
     truth = resolve(work)
     jars, sbom = f"dir:{work / 'jars'}", work / "truth.cdx.json"
@@ -125,24 +132,28 @@ def main(kedgectl: str, work: Path) -> int:
     names = {(it.get("group", ""), it["name"], it.get("version", "")) for it in listed}
     ungrouped = {it for it in truth - names if ("", *it[1:]) in names}
     wrong = sorted(truth - names - ungrouped)
-    print(f"| jars | {len(truth)} |\n| --- | --- |\n| right name | {len(truth & names)} |")
-    print(f"| no group | {len(ungrouped)} |")
-    print(f"| wrong name | {len(wrong)}: {', '.join(':'.join(it) for it in wrong)} |")
+    print(f"| Measure | Result |\n| --- | --- |\n| JARs | {len(truth)} |\n| Correct name | {len(truth & names)} |")
+    print(f"| No group | {len(ungrouped)} |")
+    print(f"| Wrong group | {count_and_names([':'.join(it) for it in wrong])} |")
     own, is_lost = {it[1:] for it in truth}, False
     for label, environment in (("local", {}), ("synthetic", synthetic_database(kedgectl, work, truth))):
         expected = findings(kedgectl, f"sbom:{sbom}", environment)
         found = findings(kedgectl, jars, environment)
         # Findings for the packages shaded into a jar have no counterpart among the true coordinates.
         extra = {it for it in found - expected if it[1:] in own}
-        print(f"| {label} advisories: findings expected | {len(expected)} |")
-        for kind, differing in (("lost", expected - found), ("extra", extra)):
-            artifacts = ", ".join(sorted({artifact for _, artifact, _ in differing}))
-            print(f"| {label} advisories: {kind} | {len(differing)}: {artifacts} |")
-        is_lost |= label == "local" and bool(expected - found)
+        lost = expected - found
+        result = f"{len(expected & found)} of {len(expected)}"
+        if lost:
+            result += f" (missed: {', '.join(sorted({it[1] for it in lost}))})"
+        false_positives = count_and_names([it[1] for it in extra]) if extra else "none"
+        print(f"| Findings with {ADVISORIES[label]} | {result}; false positives: {false_positives} |")
+        is_lost |= label == "local" and bool(lost)
     return int(is_lost)
 
 
 if __name__ == "__main__":
     if len(sys.argv) != 3:
         sys.exit(__doc__)
-    sys.exit(main(sys.argv[1], Path(sys.argv[2]).resolve()))
+    with results_page.recording("jars", sys.argv[1]):
+        if status := main(sys.argv[1], Path(sys.argv[2]).resolve()):
+            sys.exit(status)

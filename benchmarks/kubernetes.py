@@ -12,29 +12,29 @@ env:   PODS=100000                 running pods of the part large; the API serve
        KEEP=FOLDER                 an empty folder for data and logs, which stay there
 needs: python3, openssl 3, etcd, kubectl, ip, unshare with user namespaces; it runs in a network namespace of
        its own. The part signatures also needs cosign 3 and docker-registry
-makes: Markdown on standard output, and results/kubernetes.md when all parts ran; exit code 1 when a row is
-       not as expected
+makes: Markdown on standard output. Each part that passes updates "Kubernetes" in results/integrations.md. Exit
+       code 1 when a row is not as expected
 """
 
 import base64
-import datetime
 import http.client
 import json
 import os
 import pathlib
-import re
 import signal
 import statistics
 import sys
 import tempfile
 import time
 import urllib.parse
+from collections.abc import Callable
 
 import kubernetes_admission
 import kubernetes_anchore
 import kubernetes_changes
 import kubernetes_guide
 import kubernetes_signatures
+import results_page
 from admission import memory, until
 from kubernetes_rig import ACCOUNT, AGENT, ETCD, GOOD, HOST, STOPPED, URL, Json, Rig
 
@@ -71,8 +71,8 @@ def follow(rig: Rig, namespace: str, rounds: int) -> None:
         rig.delete_pod(namespace, "brief")
         ends.append(shows(rig, before, query))
     for what, waits in (("starts", starts), ("is deleted", ends)):
-        seen = f"median {statistics.median(waits):.1f} s, longest {max(waits):.1f} s"
-        rig.row(f"a pod {what}, {rounds} times (goal {GOAL_S} s)", seen, max(waits) <= GOAL_S)
+        seen = f"median {statistics.median(waits):.1f} s, maximum {max(waits):.1f} s"
+        rig.row(f"A pod {what}, {rounds} times (goal {GOAL_S} s)", seen, max(waits) <= GOAL_S)
 
 
 def away(rig: Rig) -> None:
@@ -80,10 +80,10 @@ def away(rig: Rig) -> None:
     rig.stop(rig.api)
     time.sleep(AWAY_S)
     kept = rig.running()
-    rig.row(f"the API server is killed, and away for {AWAY_S} s", f"{kept} of {before} containers stay", kept == before)
+    rig.row(f"The API server is killed and is down for {AWAY_S} s", f"{kept} of {before} containers remain listed", kept == before)
     rig.start_api()
     rig.run_pod("shop", "after", GOOD)
-    rig.row("a pod starts as soon as it is back", f"{shows(rig, before + 1):.1f} s")
+    rig.row("A pod starts as soon as the API server is back", f"{shows(rig, before + 1):.1f} s")
 
 
 def too_old(rig: Rig, agent: int) -> None:
@@ -104,40 +104,40 @@ def too_old(rig: Rig, agent: int) -> None:
     since = urllib.parse.parse_qs(asked[0]["requestURI"])["resourceVersion"][0]
     answer = rig.ask_api("GET", f"/api/v1/pods?watch=true&timeoutSeconds=1&resourceVersion={since}")[1]
     is_right = b'"code":410' in answer and any(it["verb"] == "list" for it in asked)
-    what = "a watch too old (410): one pod ended and two started while the agent was frozen"
-    rig.row(what, f"listed anew, right after {seconds:.1f} s", is_right)
+    what = "Expired watch (410): one pod ended and two started while the agent was suspended"
+    rig.row(what, f"relisted, correct after {seconds:.1f} s", is_right)
 
 
 def inventory(rig: Rig) -> None:
-    rig.table("Inventory", "the agent, with what `install agent` prints", "until the node shows it")
+    rig.table("Inventory", "Test, with the agent configured from the output of `install agent`", "Time until visible on the node")
     rig.run_pod("shop", "first", GOOD)
     agent = rig.start_agent("agent-1", AGENT)
-    rig.row("its first report", f"{shows(rig, 1):.1f} s")
+    rig.row("First report", f"{shows(rig, 1):.1f} s")
     follow(rig, "shop", 5)
     image = rig.registry.push(f"{HOST}/shop/nobody-added:1", "high")
     status = rig.run_pod("shop", "job", image)["status"]["containerStatuses"][0]
     is_listed = lambda: "nobody-added" in rig.ctl("image list --running --verdict stop -o json")
-    rig.row("an image that nobody added, in `image list --running --verdict stop`", f"{until(is_listed, image):.1f} s")
+    rig.row("An image that was never added appears in `image list --running --verdict stop`", f"{until(is_listed, image):.1f} s")
     ended = {"phase": "Succeeded", "containerStatuses": [status | {"state": {"terminated": {"exitCode": 0}}}]}
     rig.api_json("PATCH", "/api/v1/namespaces/shop/pods/job/status", {"status": ended})
     seconds = shows(rig, 1)
     is_kept = "nobody-added" in rig.ctl("inventory list --history -o json")
-    rig.row("its pod succeeds; `inventory list --history` keeps it", f"{seconds:.1f} s", is_kept and seconds <= GOAL_S)
+    rig.row("The image's pod succeeds, and `inventory list --history` keeps it", f"{seconds:.1f} s", is_kept and seconds <= GOAL_S)
     away(rig)
     too_old(rig, agent.pid)
     before, second = rig.running(), rig.start_agent("agent-2", AGENT + 1)
     until(lambda: "reporting the inventory of cluster" in rig.log("agent-2"), "the second agent")
     is_listed = all(name in rig.ctl("inventory agents -o json") for name in ("agent-1", "agent-2"))
-    seen = f"both in `inventory agents`; {rig.running()} containers of {before}"
-    rig.row("a second agent for the cluster", seen, is_listed and rig.running() == before)
+    seen = f"both in `inventory agents`; {rig.running()} of {before} containers"
+    rig.row("A second agent for the cluster", seen, is_listed and rig.running() == before)
     follow(rig, "shop", 3)
     rig.stop(agent)
     rig.run_pod("shop", "last", STOPPED)
-    rig.row("the first is killed, and a pod starts", f"{shows(rig, before + 1):.1f} s")
+    rig.row("The first agent is killed, and a pod starts", f"{shows(rig, before + 1):.1f} s")
     rig.stop(second)
     asked = sorted({f"{it['verb']} {it['objectRef']['resource']}" for it in requests(rig)})
     is_right = len(set(asked) - {"list validatingwebhookconfigurations"}) == 6
-    rig.row("all that they asked, by the audit log", ", ".join(asked), is_right)
+    rig.row("All requests from the agents, according to the audit log", ", ".join(asked), is_right)
 
 
 def store(objects: list[tuple[str, str]]) -> None:
@@ -190,8 +190,8 @@ def large(rig: Rig) -> None:
     # Its memory is to be that of these pods, not that of the parts before.
     rig.stop(rig.node)
     rig.start_node()
-    rig.table(f"{PODS:,} running pods", f"{NAMESPACES} namespaces, {NODES:,} nodes, {IMAGES} images", "seen")
-    rig.row("the node before", f"{memory(rig.node.pid, 'VmRSS')} MiB")
+    rig.table(f"{PODS:,} running pods", f"{NAMESPACES} namespaces, {NODES:,} nodes, {IMAGES} images", "Result")
+    rig.row("Node memory before the test", f"{memory(rig.node.pid, 'VmRSS')} MiB")
     begun, agent = time.monotonic(), rig.start_agent("agent-3", AGENT)
 
     def known() -> int:
@@ -200,20 +200,20 @@ def large(rig: Rig) -> None:
         return sum(image["container_count"] for image in images if "/team/" in image["image_tag"])
 
     until(lambda: known() == PODS, "all pods")
-    seen = f"{time.monotonic() - begun:.0f} s, with {processor_s(agent.pid):.1f} s of the agent's processor time"
-    rig.row("from the agent's start until the node knows all", seen)
+    seen = f"{time.monotonic() - begun:.0f} s, with {processor_s(agent.pid):.1f} s of agent CPU time"
+    rig.row("Time from agent startup until the node has the complete inventory", seen)
     follow(rig, "team-000", 3)
     used = lambda pid: f"{memory(pid, 'VmRSS')} MiB, peak {memory(pid, 'VmHWM')}"
-    rig.row(f"the agent (goal {GOAL_MIB} MiB)", used(agent.pid), memory(agent.pid, "VmHWM") < GOAL_MIB)
-    rig.row("the node, which also analyses the images", used(rig.node.pid))
-    rig.row("the API server", used(rig.api.pid))
+    rig.row(f"Agent memory (goal {GOAL_MIB} MiB)", used(agent.pid), memory(agent.pid, "VmHWM") < GOAL_MIB)
+    rig.row("Node memory, including image analysis", used(rig.node.pid))
+    rig.row("API server memory", used(rig.api.pid))
     begun = time.monotonic()
     rig.ctl("inventory list")
     rig.row("`kedgectl inventory list`", f"{time.monotonic() - begun:.2f} s")
     rig.stop(agent)
     kubernetes_anchore.large(rig, PODS)
-    rig.say("", f"The pods are copies of one that the API server stored ({size:,} bytes of JSON, one container),")
-    rig.say("written straight into etcd while the API server was stopped.")
+    rig.say("", f"The pods are copies of one pod stored by the API server ({size:,} bytes of JSON, one container). They were")
+    rig.say("written directly to etcd while the API server was stopped.")
 
 
 PARTS = {
@@ -226,16 +226,20 @@ PARTS = {
 }
 
 
-def heading(rig: Rig) -> None:
+def describe_tools(rig: Rig) -> str:
     versions = json.loads(rig.kubectl("version -o json").stdout)
     server, client = (versions[side]["gitVersion"] for side in ("serverVersion", "clientVersion"))
     etcd = rig.run(["etcd", "--version"]).stdout.split()[2]
-    model = re.search(r"model name.*: (.*)", pathlib.Path("/proc/cpuinfo").read_text())
-    rig.say("# Beside a real Kubernetes API server", "")
-    rig.say(f"kube-apiserver {server}, etcd {etcd}, kubectl {client}, one node and its agents, all on one machine:")
-    rig.say(f"{os.cpu_count()} cores, {model[1] if model else os.uname().machine}.")
-    rig.say("No kubelet runs: pods run because their status says so. The guide's webhooks call Services;")
-    rig.say("the others are registered by URL. The images have one package each.")
+    return f"kube-apiserver {server}, etcd {etcd}, kubectl {client}."
+
+
+def run_part(rig: Rig, kedge: str, tools: str, name: str, part: Callable[[Rig], None]) -> None:
+    failure_count = len(rig.failures)
+    is_complete = name != "anchore" or all(map(kubernetes_anchore.given, kubernetes_anchore.PROGRAMS))
+    with results_page.recording(f"kubernetes-{name}", kedge, is_complete) as output:
+        rig.say("", tools)
+        part(rig)
+        output.is_valid &= len(rig.failures) == failure_count
 
 
 def main(kedge: str, kedgectl: str, server: str, *parts: str) -> None:
@@ -244,21 +248,18 @@ def main(kedge: str, kedgectl: str, server: str, *parts: str) -> None:
         rig = Rig(*map(os.path.abspath, (kedge, kedgectl, server)), folder)
         try:
             rig.open()
-            heading(rig)
+            tools = describe_tools(rig)
             for name in ("shop", "test-1"):
                 rig.kubectl(f"create namespace {name}")
             # Before `install`: the guide starts from a cluster without kedge.
             if "guide" in parts or not parts:
-                kubernetes_guide.measure(rig)
+                run_part(rig, kedge, tools, "guide", kubernetes_guide.measure)
             install(rig)
             for name, part in PARTS.items():
                 if name in parts or not parts:
-                    part(rig)
+                    run_part(rig, kedge, tools, name, part)
         finally:
             rig.close()
-    if not parts:
-        rig.say("", f"Made by `benchmarks/kubernetes.py` on {datetime.datetime.now(datetime.timezone.utc):%F}.")
-        (pathlib.Path(__file__).parent / "results/kubernetes.md").write_text("\n".join(rig.lines) + "\n")
     if rig.failures:
         sys.exit("not as expected: " + "; ".join(rig.failures))
 

@@ -45,27 +45,27 @@ def owner(kind: str, image: str) -> Json:
 
 def kinds(rig: Rig) -> str:
     """Answers what the user reads of a denial."""
-    rig.expect("a pod whose image passes and is not analysed yet", "allowed", run("good", GOOD))
-    rig.expect("a pod whose image the policy warns of", "warned", run("warned", WARNED), naming="CVE-2030-1000")
-    denied = rig.expect("a pod whose image it stops", "blocked", run("stopped", STOPPED), naming="CVE-2030-2000")
-    rig.expect("an image that its registry lacks", "blocked", run("missing", f"{HOST}/shop/missing:1"))
-    rig.expect("an image by an id that nobody knows", "blocked", run("id", "sha256:" + "1" * 64))
-    rig.expect("a Deployment that passes", "allowed", f"create deployment web -n shop --image {GOOD}")
-    rig.expect("`set image` to a stopped one", "blocked", f"set image -n shop deployment/web *={STOPPED}")
-    rig.expect("the same for a pod", "blocked", f"set image -n shop pod/good *={STOPPED}")
+    rig.expect("Pod with a passing image that is not yet analyzed", "allowed", run("good", GOOD))
+    rig.expect("Pod with a warning image", "warned", run("warned", WARNED), naming="CVE-2030-1000")
+    denied = rig.expect("Pod with a stopped image", "blocked", run("stopped", STOPPED), naming="CVE-2030-2000")
+    rig.expect("Image that is missing from its registry", "blocked", run("missing", f"{HOST}/shop/missing:1"))
+    rig.expect("Image referenced by an unknown ID", "blocked", run("id", "sha256:" + "1" * 64))
+    rig.expect("Deployment with a passing image", "allowed", f"create deployment web -n shop --image {GOOD}")
+    rig.expect("`set image` to a stopped image, on the Deployment", "blocked", f"set image -n shop deployment/web *={STOPPED}")
+    rig.expect("`set image` to a stopped image, on a pod", "blocked", f"set image -n shop pod/good *={STOPPED}")
     for kind, more in (("Deployment", ""), ("Job", ""), ("CronJob", "--schedule @daily")):
         words = f"create {kind.lower()} stopped -n shop --image {STOPPED} {more}"
-        rig.expect(f"a stopped image in a {kind}", "blocked", words, naming=STOPPED)
+        rig.expect(f"Stopped image in a {kind}", "blocked", words, naming=STOPPED)
     for kind in ("StatefulSet", "DaemonSet", "ReplicaSet", "ReplicationController", "PodTemplate"):
-        rig.expect(f"in a {kind}", "blocked", CREATE, owner(kind, STOPPED), naming=STOPPED)
+        rig.expect(f"Stopped image in a {kind}", "blocked", CREATE, owner(kind, STOPPED), naming=STOPPED)
     first = [{"name": "first", "image": STOPPED}]
-    rig.expect("in an init container", "blocked", CREATE, pod("init", GOOD, initContainers=first), naming=STOPPED)
+    rig.expect("Stopped image in an init container", "blocked", CREATE, pod("init", GOOD, initContainers=first), naming=STOPPED)
     volumes = [{"name": "data", "image": {"reference": STOPPED}}]
-    rig.expect("in an image volume", "blocked", CREATE, pod("volume", GOOD, volumes=volumes), naming=STOPPED)
+    rig.expect("Stopped image in an image volume", "blocked", CREATE, pod("volume", GOOD, volumes=volumes), naming=STOPPED)
     debug = "debug -n shop good --profile general --image"
-    rig.expect("in an ephemeral container (`kubectl debug`)", "blocked", f"{debug} {STOPPED}", naming=STOPPED)
-    rig.expect("an ephemeral container that passes", "allowed", f"{debug} {GOOD}")
-    rig.expect("a stopped image in `kube-system`", "allowed", run("stopped", STOPPED, namespace="kube-system"))
+    rig.expect("Stopped image in an ephemeral container (`kubectl debug`)", "blocked", f"{debug} {STOPPED}", naming=STOPPED)
+    rig.expect("Passing image in an ephemeral container", "allowed", f"{debug} {GOOD}")
+    rig.expect("Stopped image in `kube-system`", "allowed", run("stopped", STOPPED, namespace="kube-system"))
     return denied.stderr.strip()
 
 
@@ -75,18 +75,18 @@ def dry_runs(rig: Rig) -> None:
         rig.ctl("event list --type user.admission -o json").count("dry-"),
     )
     before, new = count(), rig.registry.push(f"{HOST}/shop/dry-run:1")
-    rig.expect("a dry run of an image that passes", "allowed", run("dry-1", GOOD, "--dry-run=server"))
-    rig.expect("of a stopped one", "blocked", run("dry-2", STOPPED, "--dry-run=server"))
-    rig.expect("of one that is not analysed", "blocked", run("dry-3", new, "--dry-run=server"), naming="dry run")
+    rig.expect("Dry run with a passing image", "allowed", run("dry-1", GOOD, "--dry-run=server"))
+    rig.expect("Dry run with a stopped image", "blocked", run("dry-2", STOPPED, "--dry-run=server"))
+    rig.expect("Dry run with an image that is not analyzed", "blocked", run("dry-3", new, "--dry-run=server"), naming="dry run")
     images, events = (now - then for now, then in zip(count(), before))
-    rig.row("what they added", f"{images} images, {events} events", images == events == 0)
+    rig.row("Objects created by the dry runs", f"{images} images, {events} events", images == events == 0)
 
 
 def many(rig: Rig) -> None:
     containers = lambda images: [{"name": f"c{n}", "image": image} for n, image in enumerate(images)]
     of = lambda name, images: pod(name, "", containers=containers(images))
-    rig.expect("500 containers of one image", "allowed", CREATE, of("many-1", [GOOD] * 500))
-    rig.expect("the last of them stopped", "blocked", CREATE, of("many-2", [GOOD] * 499 + [STOPPED]), naming=STOPPED)
+    rig.expect("500 containers with the same image", "allowed", CREATE, of("many-1", [GOOD] * 500))
+    rig.expect("Same pod, with a stopped image in the last container", "blocked", CREATE, of("many-2", [GOOD] * 499 + [STOPPED]), naming=STOPPED)
     images = [rig.registry.push(f"{HOST}/shop/part-{n}:1") for n in range(500)]
     answers: list[Any] = []
 
@@ -96,13 +96,13 @@ def many(rig: Rig) -> None:
 
     seconds = until(is_allowed, "500 images", 300)
     is_right = all("denied the request" in answer.stderr for answer in answers[:-1])
-    seen = f"allowed at attempt {len(answers)}, after {seconds:.0f} s"
-    rig.row("500 different images, none analysed", seen, is_right)
-    rig.expect("those again", "allowed", CREATE, of("many-4", images))
-    rig.expect("the last of them stopped", "blocked", CREATE, of("many-5", images[:-1] + [STOPPED]), naming=STOPPED)
+    seen = f"allowed on attempt {len(answers)}, after {seconds:.0f} s"
+    rig.row("500 different images, none analyzed", seen, is_right)
+    rig.expect("Same images, repeated", "allowed", CREATE, of("many-4", images))
+    rig.expect("Same pod, with a stopped image in the last container", "blocked", CREATE, of("many-5", images[:-1] + [STOPPED]), naming=STOPPED)
     is_told, begun = lambda: "many-5" in rig.ctl("event list --type user.admission -o json"), time.monotonic()
     until(lambda: is_told() or time.monotonic() > begun + 10, "the event")
-    rig.row("that decision", "is an event" if is_told() else "is no event", is_told())
+    rig.row("Record of that decision", "stored as an event" if is_told() else "missing", is_told())
 
 
 def rules(rig: Rig) -> None:
@@ -110,13 +110,13 @@ def rules(rig: Rig) -> None:
     rig.ctl("admission rule add prod emergency --label 'incident=*' --mode breakglass --first")
     rig.ctl("admission rule add prod trying --service-account trying --mode audit --first")
     words = run("stopped", STOPPED, namespace="test-1")
-    rig.expect("a stopped image under `--namespace 'test-*' --failed warn`", "warned", words, naming=STOPPED)
+    rig.expect("Stopped image under `--namespace 'test-*' --failed warn`", "warned", words, naming=STOPPED)
     words = run("incident", STOPPED, "--labels incident=42")
-    rig.expect("under `--label 'incident=*' --mode breakglass`", "allowed", words)
+    rig.expect("Stopped image under `--label 'incident=*' --mode breakglass`", "allowed", words)
     audited = pod("audited", STOPPED, serviceAccountName="trying")
-    rig.expect("under `--service-account trying --mode audit`", "allowed", CREATE, audited)
+    rig.expect("Stopped image under `--service-account trying --mode audit`", "allowed", CREATE, audited)
     is_told = lambda: "audit, would block" in rig.ctl("event list --type user.admission -o json")
-    rig.row("its event `audit, would block`", f"after {until(is_told, 'the event', 30):.1f} s")
+    rig.row("Resulting event `audit, would block`", f"after {until(is_told, 'the event', 30):.1f} s")
 
 
 def pins(rig: Rig) -> None:
@@ -125,25 +125,25 @@ def pins(rig: Rig) -> None:
     shown = "-o jsonpath={..image}"
     until(lambda: "@" in rig.kubectl(run("probe", GOOD, f"--dry-run=server {shown}")).stdout, "the second webhook", 60)
     pinned = f"{GOOD}@{rig.registry.digests[GOOD]}"
-    rig.expect("with `--pin`: a pod gets the digest", "allowed", run("pinned", GOOD, shown), naming=pinned)
+    rig.expect("With `--pin`: the pod's image is pinned to its digest", "allowed", run("pinned", GOOD, shown), naming=pinned)
     spec = {"initContainers": [{"name": "first", "image": GOOD}]}
     spec["volumes"] = [{"name": "data", "image": {"reference": GOOD}}]
     written = pod("applied", GOOD, **spec)
     rig.kubectl("apply -n shop -f -", written)
     rig.kubectl(f"debug -n shop applied --profile general --image {GOOD}")
     count = json.dumps(rig.api_json("GET", "/api/v1/namespaces/shop/pods/applied")["spec"]).count(pinned)
-    rig.row("container, init and ephemeral container, image volume", f"{count} of 4 pinned", count == 4)
-    rig.expect("`apply` of that pod as it was written", "allowed", "apply -n shop -f -", written)
-    rig.expect("a label on a pod from before", "allowed", "label -n shop pod/good a=b")
+    rig.row("With `--pin`: container, init container, ephemeral container and image volume", f"{count} of 4 pinned", count == 4)
+    rig.expect("With `--pin`: `apply` of the pod's original manifest", "allowed", "apply -n shop -f -", written)
+    rig.expect("With `--pin`: labeling an existing pod", "allowed", "label -n shop pod/good a=b")
     image = rig.kubectl(f"create deployment pinned -n shop --image {GOOD} {shown}").stdout
-    rig.row("a Deployment", "stays as it is written" if image == GOOD else image, image == GOOD)
-    rig.expect("a stopped image", "blocked", run("stopped", STOPPED), naming=STOPPED)
+    rig.row("With `--pin`: Deployment", "unchanged" if image == GOOD else image, image == GOOD)
+    rig.expect("Stopped image", "blocked", run("stopped", STOPPED), naming=STOPPED)
     moving = rig.registry.push(f"{HOST}/shop/moving:1")
     rig.kubectl(run("moving", moving))
     rig.registry.push(moving, "high")
     is_denied = lambda: rig.kubectl(run("moved", moving, "--dry-run=server"), check=False).returncode != 0
-    rig.row("a tag that moved counts with its new image", f"after {until(is_denied, 'the tag', 120):.0f} s")
-    rig.expect("that is a stopped one", "blocked", run("moved", moving), naming="CVE-2030-2000")
+    rig.row("A moved tag is evaluated with its new image", f"after {until(is_denied, 'the tag', 120):.0f} s")
+    rig.expect("The moved tag points to a stopped image", "blocked", run("moved", moving), naming="CVE-2030-2000")
 
 
 def through_agent(rig: Rig) -> None:
@@ -154,21 +154,21 @@ def through_agent(rig: Rig) -> None:
     replica = lambda name, image: run(name, image, "--labels app=replica -o jsonpath={..image}")
 
     def ask(prefix: str, number: int) -> None:
-        rig.expect(f"{prefix}: an image that passes, pinned", "allowed", replica(f"a{number}", GOOD), naming=pinned)
-        rig.expect("one that is warned of", "warned", replica(f"b{number}", WARNED), naming="CVE-2030-1000")
-        rig.expect("a stopped one", "blocked", replica(f"c{number}", STOPPED), naming="CVE-2030-2000")
+        rig.expect(f"{prefix}: passing image, pinned", "allowed", replica(f"a{number}", GOOD), naming=pinned)
+        rig.expect(f"{prefix}: warning image", "warned", replica(f"b{number}", WARNED), naming="CVE-2030-1000")
+        rig.expect(f"{prefix}: stopped image", "blocked", replica(f"c{number}", STOPPED), naming="CVE-2030-2000")
 
-    ask("through the agent", 1)
+    ask("Through the agent", 1)
     rig.stop(rig.node)
-    ask("the node killed", 2)
+    ask("Node killed", 2)
     new = rig.registry.push(f"{HOST}/shop/new:1")
-    rig.expect("one that was never asked about", "refused, not judged", replica("d", new), naming="no recent answer")
+    rig.expect("Node killed: image that was never requested before", "rejected without evaluation", replica("d", new), naming="no recent answer")
     rig.start_node()
     seconds = until(lambda: rig.kubectl(replica("d", new), check=False).returncode == 0, "the node", 60)
-    rig.row("that one when the node is back", f"allowed after {seconds:.1f} s")
+    rig.row("Same image after the node restarts", f"allowed after {seconds:.1f} s")
     register(rig, "renew", f"https://127.0.0.1:{AGENT}", "--fail-open")
     rig.stop(agent)
-    rig.expect("with `--fail-open` and nobody there: a stopped image", "allowed", replica("e", STOPPED))
+    rig.expect("With `--fail-open` and kedge unreachable: stopped image", "allowed", replica("e", STOPPED))
 
 
 def image_policy(rig: Rig) -> None:
@@ -179,19 +179,19 @@ def image_policy(rig: Rig) -> None:
     path = rig.write("plugins.json", head | {"plugins": [plugin]})
     rig.stop(rig.api)
     rig.start_api("--enable-admission-plugins=ImagePolicyWebhook", f"--admission-control-config-file={path}")
-    rig.expect("`ImagePolicyWebhook`: an image that passes", "allowed", run("plugin-1", GOOD))
-    rig.expect("a stopped one", "blocked", run("plugin-2", STOPPED), naming="CVE-2030-2000")
+    rig.expect("`ImagePolicyWebhook`: passing image", "allowed", run("plugin-1", GOOD))
+    rig.expect("`ImagePolicyWebhook`: stopped image", "blocked", run("plugin-2", STOPPED), naming="CVE-2030-2000")
     rig.stop(rig.node)
     error = rig.kubectl(run("plugin-3", WARNED), check=False).stderr
     is_hidden = "/prod/bearer" in error and "kwh" not in error
-    rig.row("the node killed: the key in the error", "no" if is_hidden else error, is_hidden)
+    rig.row("Node killed: the key appears in the error", "no" if is_hidden else error, is_hidden)
     rig.start_node()
     rig.stop(rig.api)
     rig.start_api()
 
 
 def measure(rig: Rig) -> None:
-    rig.table("Admission", "with `kubectl`", "answer, and the time of the command")
+    rig.table("Admission", "Test with `kubectl`", "Result and command duration")
     register(rig, "create", URL)
     denial = kinds(rig)
     for part in (dry_runs, rules, pins, many, through_agent, unregister, image_policy):

@@ -42,7 +42,7 @@ def inventory_settings(rig: Rig, name: str, more: str) -> None:
 
 
 def inventory(rig: Rig, program: str) -> None:
-    rig.table(f"Anchore's k8s-inventory {version(rig.run([program, 'version']).stdout)}", "mode `periodic`", "seen")
+    rig.table(f"Anchore's k8s-inventory {version(rig.run([program, 'version']).stdout)}", "Test in `periodic` mode", "Result")
     name = "k8s-inventory"
     more = "mode: periodic\npolling-interval-seconds: 2\nhealth-report-interval-seconds: 30\nlog: {level: info}\n"
     inventory_settings(rig, name, more)
@@ -52,16 +52,16 @@ def inventory(rig: Rig, program: str) -> None:
     own = lambda: [it for it in listed() if it.get("cluster_name") == name]
     rig.await_ready(name, agent, lambda: bool(own()))
     is_listed = own()[0]["uuid"] in rig.ctl("inventory agents -o json")
-    rig.row("registration", f"listed as `{own()[0]['type']}`", is_listed)
+    rig.row("Registration", f"listed as `{own()[0]['type']}`", is_listed)
     count = lambda: rig.running(f"cluster={name}&namespace=test-1")
-    rig.row("its first report", f"after {until(lambda: count() == 1, name, 60):.1f} s")
+    rig.row("First report", f"after {until(lambda: count() == 1, name, 60):.1f} s")
     rig.run_pod("test-1", "theirs-2", WARNED)
-    rig.row("a pod starts; it looks every 2 s", f"after {until(lambda: count() == 2, name, 60):.1f} s")
+    rig.row("A pod starts (polling interval: 2 s)", f"after {until(lambda: count() == 2, name, 60):.1f} s")
     rig.delete_pod("test-1", "theirs-2")
-    rig.row("it is deleted", f"after {until(lambda: count() == 1, name, 60):.1f} s")
+    rig.row("The pod is deleted", f"after {until(lambda: count() == 1, name, 60):.1f} s")
     until(lambda: own()[0].get("last_seen") and own()[0]["uptime"] >= 29, "a second health report", 90)
     states = [own()[0][key]["state"] for key in ("integration_status", "reported_status")]
-    rig.row("health reports, every 30 s", ", ".join(states), [it.lower() for it in states] == ["active", "healthy"])
+    rig.row("Health reports, every 30 s", ", ".join(states), [it.lower() for it in states] == ["active", "healthy"])
     rig.stop(agent)
 
 
@@ -89,27 +89,27 @@ def controller(rig: Rig, program: str) -> None:
     )
     rig.await_ready(name, process, lambda: rig.ask(CONTROLLER, "GET", "/healthz")[0] != 0)
     told = version(rig.log(name).partition("Version: ")[2])
-    rig.table(f"Anchore's kubernetes-admission-controller {told}", "with `kubectl`, mode `policy`", "answer")
+    rig.table(f"Anchore's kubernetes-admission-controller {told}", "Test with `kubectl`, in `policy` mode", "Result")
     ours = rig.ctl(f"admission create theirs --node {URL} --ca ca.pem")
     rig.kubectl("apply -f -", re.sub(r"url: .*", f"url: https://127.0.0.1:{CONTROLLER}{CHECKS}", ours))
     await_denial(rig, "denied the request")
     new = rig.registry.push(f"{HOST}/shop/theirs:1")
-    rig.expect("an image that is not analysed", "blocked", run("theirs-1", new))
+    rig.expect("Image that is not analyzed", "blocked", run("theirs-1", new))
     is_allowed = lambda: rig.kubectl(run("theirs-1", new), check=False).returncode == 0
-    rig.row("it has asked for the analysis", f"allowed after {until(is_allowed, name, 60):.1f} s")
+    rig.row("Same image, after the controller has requested its analysis", f"allowed after {until(is_allowed, name, 60):.1f} s")
     rig.ctl(f"image add {WARNED} --wait")
     rig.ctl(f"image add {STOPPED} --wait")
-    rig.expect("an image that the policy warns of", "allowed", run("theirs-2", WARNED))
-    rig.expect("one that it stops", "blocked", run("theirs-3", STOPPED), naming="FAILED policy checks")
+    rig.expect("Warning image", "allowed", run("theirs-2", WARNED))
+    rig.expect("Stopped image", "blocked", run("theirs-3", STOPPED), naming="FAILED policy checks")
     words = f"create deployment theirs -n shop --image {STOPPED}"
-    rig.expect("that in a Deployment", "blocked", words, naming="FAILED policy checks")
+    rig.expect("Stopped image in a Deployment", "blocked", words, naming="FAILED policy checks")
     by_digest = lambda image: f"{image.removesuffix(':1')}@{rig.registry.digests[image]}"
     with_both = lambda image: f"{image}@{rig.registry.digests[image]}"
     for number, (what, named) in enumerate((("by digest", by_digest), ("by tag and digest", with_both))):
-        rig.expect(f"one that passes, {what}", "allowed", run(f"theirs-4{number}", named(new)))
-        rig.expect(f"a stopped one, {what}", "blocked", run("theirs-5", named(STOPPED)), naming="FAILED policy checks")
+        rig.expect(f"Passing image, {what}", "allowed", run(f"theirs-4{number}", named(new)))
+        rig.expect(f"Stopped image, {what}", "blocked", run("theirs-5", named(STOPPED)), naming="FAILED policy checks")
     rig.ctl(f"image add {rig.registry.push(new, 'high')} --wait")
-    what = "a tag that moved to a stopped image, which was added"
+    what = "Tag that moved to a stopped image that was added to kedge"
     rig.expect(what, "blocked", run("theirs-6", new), naming="FAILED policy checks")
     unregister(rig)
     rig.stop(process)
@@ -149,7 +149,7 @@ def serve_ecs(rig: Rig) -> None:
 
 def ecs(rig: Rig, program: str) -> None:
     told = version(rig.run([program, "version"]).stdout)
-    rig.table(f"Anchore's ecs-inventory {told}", "with fixed answers in place of ECS", "seen")
+    rig.table(f"Anchore's ecs-inventory {told}", "Test with canned responses instead of ECS", "Result")
     serve_ecs(rig)
     rig.write(".anchore-ecs-inventory.yaml", printed(rig, "ecs", "ecs-inventory"))
     agent = rig.start(
@@ -163,8 +163,8 @@ def ecs(rig: Rig, program: str) -> None:
     )
     count = lambda: len(rig.node_json("GET", "/v2/ecs-containers?page=1")["containers"])
     seconds = until(lambda: count() > 0, "ecs-inventory", 30)
-    rig.row("its check of the login", "passes", "Successfully validated" in rig.log("ecs-inventory"))
-    rig.row("a service of three tasks", f"{count()} containers after {seconds:.1f} s", count() == 3)
+    rig.row("Credentials check", "passes", "Successfully validated" in rig.log("ecs-inventory"))
+    rig.row("Service with three tasks", f"{count()} containers after {seconds:.1f} s", count() == 3)
     rig.stop(agent)
 
 
@@ -179,10 +179,13 @@ def large(rig: Rig, pods: int) -> None:
     status = agent.wait()
     seconds, count = time.monotonic() - begun, rig.running(f"cluster={name}")
     seen = f"{seconds:.0f} s; the node's peak is then {memory(rig.node.pid, 'VmHWM')} MiB"
-    rig.row("Anchore's k8s-inventory, one report of all, pages of 1,000", seen, status == 0 and count >= pods)
+    rig.row("Anchore's k8s-inventory, one complete report, page size 1,000", seen, status == 0 and count >= pods)
+
+
+PROGRAMS = {"K8S_INVENTORY": inventory, "ADMISSION_CONTROLLER": controller, "ECS_INVENTORY": ecs}
 
 
 def measure(rig: Rig) -> None:
-    for variable, part in (("K8S_INVENTORY", inventory), ("ADMISSION_CONTROLLER", controller), ("ECS_INVENTORY", ecs)):
+    for variable, part in PROGRAMS.items():
         if program := given(variable):
             part(rig, program)

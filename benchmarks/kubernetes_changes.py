@@ -70,7 +70,7 @@ def step(creator: Creator, name: str, commands: list[str], is_enforced: bool, is
     creator.is_enforced = is_enforced
 
     is_right = refused_count == 0 and allowed[-1].is_pinned == is_pinned and not (is_enforced and admitted_count)
-    rig.row(name, f"{len(attempts)} pods: {refused_count} allowed refused, {admitted_count} stopped admitted", is_right)
+    rig.row(name, f"{len(attempts)} pods: {refused_count} allowed pods rejected, {admitted_count} stopped pods admitted", is_right)
 
 
 def cycle(rig: Rig, title: str, address: str) -> None:
@@ -101,5 +101,5 @@ def measure(rig: Rig) -> None:
     cycle(rig, "Changes while pods are created", f"--node {URL}")
 
     agent = rig.start_agent("agent-changes", AGENT)
-    cycle(rig, "The same through the agent", f"--node https://127.0.0.1:{AGENT} --agent")
+    cycle(rig, "Changes while pods are created, through the agent", f"--node https://127.0.0.1:{AGENT} --agent")
     rig.stop(agent)

@@ -69,7 +69,7 @@ def follow_guide(rig: Rig) -> subprocess.Popen[bytes]:
         local = command.replace("https://kedge.example.com", f"{URL} --ca {rig.ca}")
         local = local.replace("registry.example.com", HOST)
         rig.run(["bash", "-o", "pipefail", "-c", f"cd guide && {local}"], text="", check=True, **settings)
-    rig.row("its commands, in order", f"{len(commands()) - 1} succeed; `kubectl rollout status` needs a kubelet")
+    rig.row("Commands of the guide, in order", f"{len(commands()) - 1} succeed; `kubectl rollout status` needs a kubelet")
     assert agent, "the guide does not wait for the agent"
     return agent
 
@@ -93,25 +93,25 @@ def through_agent(rig: Rig, agent: subprocess.Popen[bytes]) -> None:
     def replica(name: str, image: str) -> str:
         return run(f"guide-{name}", image, "--labels app=guide -o jsonpath={..image}")
 
-    rig.expect("an image that passes, pinned", "allowed", replica("a", GOOD), naming=pinned)
-    seen = [rig.expect("a stopped image", "blocked", replica("b", STOPPED), naming="CVE-2030-2000")]
+    rig.expect("Passing image, pinned", "allowed", replica("a", GOOD), naming=pinned)
+    seen = [rig.expect("Stopped image", "blocked", replica("b", STOPPED), naming="CVE-2030-2000")]
     token = path.rsplit("/", 1)[1]
     tried = (path, f"/kedge/v1/admission/team-a/prod/{token}")
     statuses = {rig.ask(NODE, "POST", place, {"kind": "ImageReview"})[0] for place in tried}
-    rig.row("the path's token at the node", f"HTTP {', '.join(map(str, statuses))}", statuses == {404})
+    rig.row("Token of the webhook path, sent to the node", f"HTTP {', '.join(map(str, statuses))}", statuses == {404})
     rig.stop(rig.node)
-    rig.expect("the node killed: a replica of the first pod", "allowed", replica("c", GOOD), naming=pinned)
-    seen.append(rig.expect("the stopped image", "blocked", replica("d", STOPPED), naming="CVE-2030-2000"))
+    rig.expect("Node killed: replica of the first pod", "allowed", replica("c", GOOD), naming=pinned)
+    seen.append(rig.expect("Node killed: stopped image", "blocked", replica("d", STOPPED), naming="CVE-2030-2000"))
     new = rig.registry.push(f"{HOST}/shop/guide:1")
-    seen.append(rig.expect("a new image", "refused, not judged", replica("e", new), naming="no recent answer"))
+    seen.append(rig.expect("Node killed: new image", "rejected without evaluation", replica("e", new), naming="no recent answer"))
     rig.start_node()
     rig.stop(agent)
-    seen.append(rig.expect("the agent killed", "refused, not judged", replica("f", GOOD), naming=path))
+    seen.append(rig.expect("Agent killed", "rejected without evaluation", replica("f", GOOD), naming=path))
     shown = "".join(done.stderr for done in seen) + rig.log("api") + rig.log("agent-guide")
     is_hidden = key not in shown and key.encode().hex()[:20] not in shown
-    rig.row("the key in these errors, or in the logs of agent and API server", "no" if is_hidden else "yes", is_hidden)
+    rig.row("Key appears in these errors, or in the agent or API server logs", "no" if is_hidden else "yes", is_hidden)
     agent = rig.start_agent("agent-restarted", AGENT)
-    rig.expect("the agent restarted", "allowed", replica("g", GOOD), naming=pinned)
+    rig.expect("Agent restarted", "allowed", replica("g", GOOD), naming=pinned)
     rig.stop(agent)
 
 
@@ -120,14 +120,14 @@ def through_nodes(rig: Rig) -> None:
     forward(rig, "kedge", NODE)
     rig.kubectl("apply -f -", rig.ctl("admission renew prod --node https://kedge.kedge.svc:8228 --ca ca.pem"))
     await_calls_to(rig, "kedge")
-    rig.expect("without an agent: an image that passes", "allowed", run("guide-h", GOOD))
-    rig.expect("a stopped image", "blocked", run("guide-i", STOPPED), naming="CVE-2030-2000")
+    rig.expect("Without an agent: passing image", "allowed", run("guide-h", GOOD))
+    rig.expect("Stopped image", "blocked", run("guide-i", STOPPED), naming="CVE-2030-2000")
     is_hidden = "/admission/team-a/prod/" in rig.log("node") and "kwh" not in rig.log("node")
-    rig.row("the encoded key in the node's log", "no" if is_hidden else "yes", is_hidden)
+    rig.row("Encoded key appears in the node's log", "no" if is_hidden else "yes", is_hidden)
 
 
 def measure(rig: Rig) -> None:
-    rig.table("The guide, through Services", "docs/guides/kubernetes.md", "result")
+    rig.table("The guide, through Services", "Test of `docs/guides/kubernetes.md`", "Result")
     through_agent(rig, follow_guide(rig))
     through_nodes(rig)
     unregister(rig)

@@ -321,7 +321,7 @@ class Rig:
         print(*lines, sep="\n", flush=True)
 
     def table(self, title: str, *columns: str) -> None:
-        self.say("", f"## {title}", "", "| " + " | ".join(columns) + " |", "| --- " * len(columns) + "|")
+        self.say("", f"### {title}", "", "| " + " | ".join(columns) + " |", "| --- " * len(columns) + "|")
 
     def row(self, what: str, seen: str, is_right: bool = True) -> None:
         self.say(f"| {what} | {seen}{'' if is_right else ' **not as expected**'} |")
@@ -335,7 +335,7 @@ class Rig:
         if done.returncode == 0:
             seen = "warned" if "Warning:" in done.stderr else "allowed"
         elif "failed calling webhook" in done.stderr:
-            seen = "refused, not judged"
+            seen = "rejected without evaluation"
         else:
             seen = "blocked" if "denied" in done.stderr or "(Forbidden)" in done.stderr else "error"
         is_right = seen == wanted and naming in done.stderr + done.stdout

@@ -43,7 +43,7 @@ def measure(rig: Rig) -> None:
     probe = run("probe", late, "--dry-run=server")
     until(lambda: "denied the request" in rig.kubectl(probe, check=False).stderr, "the webhook", 60)
 
-    rig.table("Signatures", "Pod image", "Result, and the time of the command")
+    rig.table("Signatures", "Pod image", "Result and command duration")
     denial = expect("Unsigned", "blocked", late)
     registry.sign(late, "release")
     expect("The same image, directly after `cosign sign`", "allowed", late)

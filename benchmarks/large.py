@@ -6,7 +6,7 @@ usage: large.py KEDGE [policy] [vex] [checks]   KEDGE: the program; all three wh
        large.py --vex MEGABYTES > FILE          only writes an OpenVEX document like SUSE Rancher's
 env:   PORT=21300                               first of three ports on loopback
 needs: python3; nothing leaves the machine: registry and feeds are made here
-makes: Markdown on standard output
+makes: Markdown on standard output, and "Large documents" in results/policies.md if no part is named
 """
 
 import base64
@@ -25,6 +25,8 @@ import tarfile
 import tempfile
 import threading
 import time
+
+import results_page
 
 PORT = int(os.environ.get("PORT", "21300"))
 FINDINGS = 5_000
@@ -244,7 +246,7 @@ def verdict(answer):
 def measure_policy(node):
     node.ok("POST", "/v2/policies", policy(1_900))
     node.measure("1,900 rules, 5,000 findings each", lambda: node.check("p1900"))
-    node.measure("the same, stored", lambda: node.check("p1900"))
+    node.measure("Same policy, stored verdict", lambda: node.check("p1900"))
 
 
 def measure_checks(node):
@@ -255,8 +257,8 @@ def measure_checks(node):
             answers = list(pool.map(lambda _: node.check("p19"), range(count)))
         return answers[0]
 
-    node.measure("one verdict with 95,000 rows", lambda: checks(1))
-    node.measure("16 at once", lambda: checks(16))
+    node.measure("One verdict with 95,000 rows", lambda: checks(1))
+    node.measure("16 concurrent verdicts", lambda: checks(16))
 
 
 def measure_vex(node, folder):
@@ -287,13 +289,13 @@ def main():
         sys.exit(__doc__)
     wanted = sys.argv[2:] or ["policy", "vex", "checks"]
     registry()
-    with tempfile.TemporaryDirectory() as folder:
+    with results_page.recording("large", sys.argv[1], is_valid=not sys.argv[2:]), tempfile.TemporaryDirectory() as folder:
         folder = pathlib.Path(folder)
         node = Node(sys.argv[1], folder)
         try:
-            print("| what | result | s | peak MiB | 20 s later MiB | p99 of /livez, ms | longest, ms | p99 of /v2/images, ms |")
+            print("| Test | Result | Seconds | Peak MiB | MiB after 20 s | `/livez` p99, ms | Maximum, ms | `/v2/images` p99, ms |")
             print("|---|---|---|---|---|---|---|---|")
-            node.measure("idle", lambda: time.sleep(5) or "")
+            node.measure("Idle", lambda: time.sleep(5) or "")
             if "policy" in wanted:
                 measure_policy(node)
             if "checks" in wanted:

@@ -6,7 +6,7 @@ usage: notifications.py KEDGE [cause=IMAGES] [kill=MESSAGES]   KEDGE: the progra
 env:   PORT=21400                                              first of seven ports on loopback
        KILLS=5                                                 leaders that are killed
 needs: python3; nothing leaves the machine: SBOMs, feeds and receivers are made here
-makes: Markdown on standard output, and says on standard error how far it is
+makes: Markdown on standard output, and "Notifications" in results/integrations.md; progress on standard error
 """
 
 import collections
@@ -22,6 +22,7 @@ import tempfile
 import threading
 import time
 
+import results_page
 from applications import FORM, Node, form, leads, status
 
 CLIENTS = 16
@@ -125,8 +126,8 @@ def measure_cause(program, folder, images):
         names = [(one["id"], one["images"]) for one in topic["vulnerabilities"]]
         assert names == [("CVE-2031-0002", images)], names
         seconds = [f"{at - begun:.1f}" for at, *_ in got]
-        print(f"One new vulnerability in {images:,} images, three endpoints: {len(got)} messages, "
-              f"{', '.join(seconds)} s after the feed was asked for. Title: {topic['title']}\n")
+        print(f"One new vulnerability that affects {images:,} images produced {len(got)} messages for three endpoints. They arrived\n"
+              f"{', '.join(seconds)} s after the feed sync was requested, with the title\n`{topic['title']}`.\n")
     finally:
         node.stop()
 
@@ -189,9 +190,12 @@ def measure_kill(program, folder, messages):
             keys[body["data"]["topics"][0]["resources"][0]["id"]].add(key)
         twice = sum(len(own) > 1 for own in keys.values())
         again = len([got for got in receiver.requests if got[4]]) - len(taken())
-        print(f"{messages:,} messages, the leader of three nodes killed {KILLS} times, every third request refused: "
-              f"{len(wanted - taken())} lost, {len(receiver.requests):,} requests in {seconds:.0f} s. "
-              f"{again} came again after they were taken; {twice} had another key than the first time.")
+        print(f"{messages:,} messages were sent while the leader of a three-node cluster was killed {KILLS} times\n"
+              "and the receiver rejected every third request:\n\n"
+              f"- Lost messages: {len(wanted - taken())}\n"
+              f"- Requests: {len(receiver.requests):,} in {seconds:.0f} s\n"
+              f"- Messages delivered again after they were accepted: {again}\n"
+              f"- Messages whose key changed between attempts: {twice}")
         assert wanted <= taken() and not twice
     finally:
         for node in nodes:
@@ -203,7 +207,7 @@ def main(program, *wanted):
     for one in wanted or parts:
         name, _, count = one.partition("=")
         measure, usual = parts[name]
-        with tempfile.TemporaryDirectory() as folder:
+        with results_page.recording(f"notifications-{name}", program), tempfile.TemporaryDirectory() as folder:
             measure(program, pathlib.Path(folder), int(count or usual))
 
 

@@ -1,12 +1,14 @@
 #!/usr/bin/env python3
 """Compares the package sets of kedge, Syft and Trivy on the same images, type by type.
 
-usage: packages.py SBOM_DIR      where sbom.sh left IMAGE.{kedge,syft,trivy}.json (KEEP=DIR)
+usage: packages.py SBOM_DIR      where sbom.sh left IMAGE.{kedge,syft,trivy}.json and build.txt (KEEP=DIR)
 makes: Markdown on standard output: for each image and type how many packages each tool has, and
        every package that only a peer has, with the rule that says why it is left out. What no rule
-       explains is listed as unexplained, and makes the exit status 1.
+       explains is listed as unexplained, and makes the exit status 1. Otherwise, the output replaces
+       "Packages compared with Syft and Trivy" in results/accuracy.md.
 """
 
+import contextlib
 import json
 import os
 import re
@@ -14,45 +16,46 @@ import sys
 from collections import defaultdict
 from urllib.parse import unquote
 
+import results_page
+
 # What is compared: the types that stand for installed packages. Others (a distribution, a file) are
 # no packages.
 SKIPPED = {"oci", "docker", "generic"}
 
 RULES = [
     (
-        "no version stated: a package.json without a version names no package",
+        "a `package.json` without a version does not identify a package",
         lambda key: key[0] == "npm" and not key[2],
     ),
     (
-        "a Go program built outside module mode states no version; `(devel)` is the compiler's word "
-        "for that",
+        "a Go binary built outside module mode has no version. `(devel)` is the compiler's\nplaceholder",
         lambda key: key[0] == "golang" and key[2] in ("", "(devel)", "UNKNOWN"),
     ),
     (
-        "a version resource of a Windows launcher inside a Python package, no NuGet package",
+        "this is the version resource of a Windows launcher in a Python package, not a NuGet package",
         lambda key: key[0] == "nuget",
     ),
     (
-        "the GitHub Action or workflow is mentioned in a file that lies in a package, and is not run",
+        "the GitHub Action or workflow is referenced by a file inside a package, and does not run",
         lambda key: key[0] in ("github", "githubactions"),
     ),
 ]
 
 # Rules that look at what kedge has.
-MAVEN_GUESS = "the group is a guess from manifest or class names; kedge has the artifact as it is stated"
+MAVEN_GUESS = "Syft guesses the group from the manifest or class names. kedge reports the artifact as it is\ndeclared"
 SAME_PLACE = (
-    "the same file is another package by its own metadata (pom.properties), or by the Maven "
-    "repository in the image that links it; kedge has that"
+    "the file's own metadata (`pom.properties`), or the Maven repository in the image that links\n"
+    "to it, identifies it as a different package. kedge reports that package instead"
 )
 NOTHING_STATED = (
-    "neither pom.properties nor the file's name nor its manifest gives the archive a version, so "
-    "there is no package to match; kedge says so in the problems"
+    "the archive has no version in `pom.properties`, its file name or its manifest, so there is no\n"
+    "package to match. kedge reports this as a problem"
 )
 FIXTURE = (
-    "the sources of an R package among the tests of another: never installed, in no library and "
-    "without the `Built` field"
+    "these are R package sources in the tests of another package. They are not installed, are not\n"
+    "in a library, and have no `Built` field"
 )
-SAME_FILE = "kedge has the same package under the version that its own metadata states"
+SAME_FILE = "kedge reports the same package with the version from its own metadata"
 
 
 def keys(path):
@@ -128,7 +131,7 @@ def compare(folder, image):
         if os.path.exists(path):
             tools[tool] = keys(path)
     ours = tools["kedge"]
-    print(f"\n## {image}\n\n| type | kedge | Syft | Trivy | union | only kedge | only peers |")
+    print(f"\n### {image}\n\n| Type | kedge | Syft | Trivy | Union | Only kedge | Only Syft or Trivy |")
     print("|---|---|---|---|---|---|---|")
     union = set().union(*tools.values())
     mine = set(ours)
@@ -151,7 +154,7 @@ def compare(folder, image):
         else:
             unexplained.append(text)
     for why, rows in sorted(explained.items()):
-        print(f"\n{len(rows)} left out: {why}.\n")
+        print(f"\n{len(rows)} omitted: {why}.\n")
         print("\n".join(f"- {row}" for row in rows))
     if unexplained:
         print(f"\n{len(unexplained)} unexplained:\n")
@@ -166,14 +169,12 @@ def main():
     images = sorted(
         name.removesuffix(".kedge.json") for name in os.listdir(folder) if name.endswith(".kedge.json")
     )
-    print("# Packages that kedge, Syft and Trivy find in the same images\n")
-    print(
-        "By package URL, leaving out what stands for no package; what only another tool lists is "
-        "named with the rule that explains it.\nMade by `benchmarks/packages.py` from the SBOMs that "
-        "`benchmarks/sbom.sh` keeps (`KEEP=DIR`); [sbom.md](sbom.md) names versions and machine."
-    )
-    unexplained = sum(compare(folder, image) for image in images)
-    sys.exit(1 if unexplained else 0)
+    with open(os.path.join(folder, "build.txt"), encoding="utf-8") as file:
+        build = file.read().strip()
+    with contextlib.redirect_stdout(results_page.Recording(is_valid=True)) as output:
+        if sum(compare(folder, image) for image in images):
+            sys.exit(1)
+    results_page.write("packages", build, output.getvalue())
 
 
 main()

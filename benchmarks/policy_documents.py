@@ -5,7 +5,8 @@ that is made here.
 usage: policy_documents.py KEDGE MKIMAGE FOLDER   the programs; FOLDER has the documents as *.json
 env:   PORT=21400                                 first of three ports on loopback
 needs: python3, docker-registry, skopeo; nothing leaves the machine: image and feeds are made here
-makes: Markdown on standard output; ends with 1 when a document that is taken loses something
+makes: Markdown on standard output, and "Public policy documents" in results/contract.md; exit status 1 if
+       an export loses a value
 """
 
 import base64
@@ -19,6 +20,7 @@ import time
 from collections.abc import Iterator
 from typing import Any
 
+import results_page
 from applications import PORT, Node
 
 HERE = pathlib.Path(__file__).parent
@@ -123,7 +125,7 @@ def judge(node: Node, digest: str, path: pathlib.Path) -> bool:
     if status != 200:
         problems = json.loads(answer)["detail"]["validation_details"]
         classes = {text.split(":")[0] for text in problems} - {"DeprecationWarning"}
-        print(f"{head} refused: {', '.join(sorted(classes))} | | | | | | |")
+        print(f"{head} rejected: {', '.join(sorted(classes))} | | | | | | |")
         return True
     if is_first:
         exported = node.ok("GET", f"/v1/policies/{path.stem}?detail=true")[0]["policybundle"]
@@ -136,10 +138,10 @@ def judge(node: Node, digest: str, path: pathlib.Path) -> bool:
     unjudged = sorted({f"`{row[0]}/{row[1]}`" for row in found if row[2] == "evaluation_error"})
     is_default = found == lines(verdict(node, digest, DEFAULT_ID))
     cells = [
-        "taken",
+        "accepted",
         str(sum(problem["severity"] == "warn" for problem in result["evaluation_problems"])),
         ", ".join(lost) or "nothing",
-        result["final_action"] if result["image_mapped_to_rule"] else "no mapping fits",
+        result["final_action"] if result["image_mapped_to_rule"] else "no mapping matches",
         " / ".join(str(counts[action]) for action in ("stop", "warn", "go")),
         ", ".join(unjudged),
         "yes" if is_default else "",
@@ -152,7 +154,7 @@ def main() -> int:
     if len(sys.argv) != 4:
         raise SystemExit(__doc__)
     kedge, mkimage, documents = sys.argv[1:]
-    with tempfile.TemporaryDirectory() as name:
+    with results_page.recording("policy-documents", kedge) as output, tempfile.TemporaryDirectory() as name:
         folder = pathlib.Path(name)
         write(folder / "mirror", feeds())
         registry("start", REGISTRY, folder / "registry")
@@ -160,10 +162,11 @@ def main() -> int:
         try:
             node = Node(kedge, folder)
             digest = analyze(node, mkimage, folder)
-            print("| document | rules | allowlist items | import | warnings | lost in the export | verdict "
-                  "| stop / warn / go | not judged | same lines as `default` |")
+            print("| Document | Rules | Allowlist items | Import | Warnings | Lost in export | Verdict "
+                  "| Stop / warn / go | Not evaluated | Same findings as `default` |")
             print("| --- " * 10 + "|")
             are_whole = [judge(node, digest, path) for path in sorted(pathlib.Path(documents).glob("*.json"))]
+            output.is_valid = bool(are_whole) and all(are_whole)
         finally:
             if node:
                 node.stop()

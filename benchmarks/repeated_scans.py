@@ -3,7 +3,7 @@
 
 usage: repeated_scans.py KEDGECTL TRIVY CORPUS_DIR [RUNS]
 needs: docker-registry and skopeo. CORPUS_DIR is what images/build.sh made.
-makes: a Markdown table on standard output. The exit status is 1 if the cache changes an SBOM.
+makes: "Local and repeated images" in results/sbom.md, also printed. The exit status is 1 if the cache changes an SBOM.
 
 The tools take turns. Every run is a new process, and finds its input in the page cache.
 """
@@ -12,7 +12,6 @@ import gzip
 import hashlib
 import io
 import json
-import os
 import shutil
 import socket
 import statistics
@@ -23,6 +22,8 @@ import tempfile
 import time
 from dataclasses import dataclass
 from pathlib import Path
+
+import results_page
 
 HERE = Path(__file__).resolve().parent
 REGISTRY = HERE / "images/registry.sh"
@@ -129,8 +130,6 @@ def report(layout: Path, programs: dict[str, str], runs: int, port: int) -> None
 
 
 def main() -> None:
-    if len(sys.argv) not in (4, 5):
-        sys.exit(__doc__)
     programs = {"kedge": sys.argv[1], "trivy": sys.argv[2]}
     runs = int(sys.argv[4]) if len(sys.argv) == 5 else 3
 
@@ -138,7 +137,8 @@ def main() -> None:
         port = listener.getsockname()[1]
 
     has_sha = not {"sha_ni", "sha2"}.isdisjoint(Path("/proc/cpuinfo").read_text().split())
-    print(f"{os.cpu_count()} cores {'with' if has_sha else 'without'} SHA instructions, medians of {runs} runs.\n")
+    version = subprocess.check_output([programs["trivy"], "--version"], text=True).split()[1]
+    print(f"Medians of {runs} runs with Trivy {version}, on a CPU {'with' if has_sha else 'without'} SHA instructions.\n")
     print("| Image | Case | kedge, s | Trivy, s | Trivy's time relative to kedge's |\n| --- | --- | --- | --- | --- |")
 
     with tempfile.TemporaryDirectory() as storage:
@@ -151,4 +151,7 @@ def main() -> None:
 
 
 if __name__ == "__main__":
-    main()
+    if len(sys.argv) not in (4, 5):
+        sys.exit(__doc__)
+    with results_page.recording("repeated-scans", sys.argv[1]):
+        main()

@@ -4,7 +4,7 @@
 usage: reports.py KEDGE [IMAGES] [FINDINGS]   KEDGE: the program; 5000 images with 200 findings each
 env:   PORT=21400                             first of two ports on loopback
 needs: python3; nothing leaves the machine: SBOMs and feeds are made here
-makes: Markdown on standard output, and says on standard error how far it is
+makes: Markdown on standard output, and "Reports" in results/api.md; progress on standard error
 """
 
 import concurrent.futures
@@ -18,6 +18,7 @@ import tempfile
 import threading
 import time
 
+import results_page
 from applications import FORM, LOGIN, Node, form
 from notifications import is_idle, say
 
@@ -91,9 +92,9 @@ def measure(node, images, findings):
         time.sleep(0.5)
     quiet = Others(node)
     time.sleep(10)
-    print(f"{images:,} images with {findings} findings each. Others ask for a list of 100 images meanwhile; without "
-          f"a report they wait {quiet.end()} (p50, p99).\n")
-    print("| report | lines | size | first byte | all | memory before | more at the peak | others: p50, p99 |")
+    print(f"The node holds {images:,} images with {findings} findings each. While a report is generated, other clients request a")
+    print(f"list of 100 images. Without a report, their p50 and p99 are {quiet.end()}.\n")
+    print("| Report | Lines | Size | First byte | Total time | Memory before | Peak increase | Other clients: p50, p99 |")
     print("| --- | --- | --- | --- | --- | --- | --- | --- |")
     for template, format in REPORTS:
         time.sleep(5)
@@ -103,12 +104,12 @@ def measure(node, images, findings):
         size, lines, first, all = fetch(node, template, format)
         peak = node.memory("VmHWM")
         lines = f"{lines:,}" if format != "pdf" else ""
-        print(f"| {template}, {format} | {lines} | {size / 1e6:.0f} MB | {first:.1f} s | {all:.1f} s | {before} MiB "
+        print(f"| {template.capitalize()}, {format} | {lines} | {size / 1e6:.0f} MB | {first:.1f} s | {all:.1f} s | {before} MiB "
               f"| {peak - before} MiB | {others.end()} |", flush=True)
 
 
 def main(program, images="5000", findings="200"):
-    with tempfile.TemporaryDirectory() as folder:
+    with results_page.recording("reports", program), tempfile.TemporaryDirectory() as folder:
         folder = pathlib.Path(folder)
         feeds(folder)
         node = Node(program, folder)

@@ -6,7 +6,7 @@ usage: watches.py KEDGE [TAGS] [MINUTES]   KEDGE: the program; 10000 tags, count
        watches.py --registry PORT [TAGS]   only the registry; POST /push/TAG/IMAGE moves a tag
 env:   PORT=21400                          first of three ports on loopback
 needs: python3; nothing leaves the machine: registry and feeds are made here
-makes: results/watches.md, and says on standard error how far it is
+makes: "Registry watches" in results/integrations.md; progress on standard error
 """
 
 import base64
@@ -28,6 +28,8 @@ import tempfile
 import threading
 import time
 import urllib.parse
+
+import results_page
 
 PORT = int(os.environ.get("PORT", "21400"))
 PASSWORD = "benchmark-1"
@@ -189,7 +191,7 @@ def say(text):
 
 
 def spread(seconds: list[float]) -> str:
-    return f"median {statistics.median(seconds):.1f}, longest {max(seconds):.1f} of {len(seconds)}"
+    return f"median {statistics.median(seconds):.1f}, maximum {max(seconds):.1f} ({len(seconds)} pushes)"
 
 
 def measure(node, registry, tags, minutes):
@@ -205,7 +207,7 @@ def measure(node, registry, tags, minutes):
         if known == tags:
             break
         time.sleep(10)
-    yield f"all {tags:,} tags known after, s", f"{time.monotonic() - begun:.0f}"
+    yield f"Time to discover all {tags:,} tags, s", f"{time.monotonic() - begun:.0f}"
 
     secret = node.ok("POST", "/kedge/v1/registry-hook")["secret"]
     told = []
@@ -217,7 +219,7 @@ def measure(node, registry, tags, minutes):
         answer = node.ok("POST", f"/kedge/v1/registry-notices?secret={secret}", {"events": [event]}, headers={})
         assert answer == {"accepted": 1, "ignored": 0}, answer
         told.append(registry.started(image, since, 60))
-    yield "from push to analysis, told by the registry, s", spread(told)
+    yield "Push to analysis, with a registry webhook, s", spread(told)
 
     # These have not moved since they were found. They are waited for last: that takes up to an hour.
     names = [f"1.{tags * part // 9}.0" for part in range(9)]
@@ -225,7 +227,7 @@ def measure(node, registry, tags, minutes):
     woken = time.monotonic()
 
     image, since = registry.push("3.0.0", "new"), time.monotonic()
-    yield "from push to analysis, a new tag that is found, s", f"{registry.started(image, since, 4_000):.0f}"
+    yield "Push to analysis, new tag found by polling, s", f"{registry.started(image, since, 4_000):.0f}"
 
     # A tag is busy once it was seen to move; a new one sleeps, as most never move.
     while not (awake := [tag for tag, image in asleep.items() if registry.read[image][1].is_set()]):
@@ -236,7 +238,7 @@ def measure(node, registry, tags, minutes):
         time.sleep(random.uniform(0, 60))  # or each push would come right after a look
         image, since = registry.push(awake[0], f"busy {number}"), time.monotonic()
         busy.append(registry.started(image, since, 4_000))
-    yield "from push to analysis, a busy tag that is polled, s", spread(busy)
+    yield "Push to analysis, polled active tag, s", spread(busy)
 
     say(f"watching for {minutes} minutes")
     time.sleep(60)
@@ -246,12 +248,12 @@ def measure(node, registry, tags, minutes):
         time.sleep(60)
         worst = max(worst, registry.count.total() - start)
     requests = registry.count - before
-    yield "requests a minute", f"{requests.total() / minutes:.0f}, most {worst}"
-    yield "of these", ", ".join(f"{count} {kind}" for kind, count in requests.most_common())
-    yield "processor of the node, %", f"{(node.processor_s() - processor) / minutes / 0.6:.2f}"
+    yield "Registry requests per minute", f"{requests.total() / minutes:.0f}, maximum {worst}"
+    yield "Requests by type", ", ".join(f"{count} {kind}" for kind, count in requests.most_common())
+    yield "Node CPU usage, %", f"{(node.processor_s() - processor) / minutes / 0.6:.2f}"
 
     found = [registry.started(image, woken, 8_000) for image in asleep.values()]
-    yield "from push to analysis, a sleeping tag that is polled, s", spread(found)
+    yield "Push to analysis, polled inactive tag, s", spread(found)
 
 
 def main():
@@ -262,6 +264,7 @@ def main():
         sys.exit(__doc__)
     tags = int(sys.argv[2]) if len(sys.argv) > 2 else 10_000
     minutes = int(sys.argv[3]) if len(sys.argv) > 3 else 10
+    build = results_page.describe_build(sys.argv[1])
     registry = Registry(PORT + 2, tags)
     with tempfile.TemporaryDirectory() as folder:
         node = Node(sys.argv[1], pathlib.Path(folder))
@@ -273,12 +276,7 @@ def main():
         finally:
             node.process.terminate()
             node.process.wait()
-    result = pathlib.Path(__file__).parent / "results/watches.md"
-    with open(result, "w") as file:
-        file.write(f"# One repository with {tags:,} tags, watched\n\n| | |\n| --- | --- |\n")
-        file.writelines(rows)
-        file.write(f"\n{os.cpu_count()} processors; registry and node share them.\n")
-        file.write(f"Made by `benchmarks/watches.py` on {time.strftime('%F')}.\n")
+    results_page.write("watches", build, "| Measure | Result |\n| --- | --- |\n" + "".join(rows))
 
 
 if __name__ == "__main__":

@@ -28,6 +28,7 @@ from collections.abc import Callable
 
 import estate
 import estate_feeds
+import results_page
 from estate_advisories import Advisories
 from estate_client import Client, Node, free_address, wait_until
 from estate_packages import MODULE_RELEASES, NPM_MODULES, npm_module
@@ -41,16 +42,6 @@ ROUND_S = 660
 ROUNDS_A_DAY = DAY_S // ROUND_S + 1
 NEW_ADVISORIES, CHANGED_ADVISORIES = 1, 2
 TASK_TIMEOUT_S = 120
-METHOD = """\
-The heap includes freed memory that the allocator keeps; see [Memory](scale.md#memory).
-
-The node runs without a restart, and its clocks jump ahead between the days. Every periodic task, including
-garbage collection, runs at least once a day. The last two days of each month pass in steps of 11 minutes, so
-that the [guarded time](../../docs/concepts/clock.md) catches up. Deletion by age therefore happens only then,
-just before the month is measured, and the files of the state can be larger than with daily deletion.
-
-Not simulated: other nodes, users' requests, notifications, backups, feeds of the real size, and the log
-entries of idle hours. Sizes are in MB of disk blocks, and `cache` includes `cache/estate`, the image index."""
 
 
 class Registry(Connection):
@@ -220,13 +211,11 @@ def simulate(args: argparse.Namespace, node: Node, clock: Clock, mirror: pathlib
 
 
 def describe(args: argparse.Namespace) -> str:
-    release = subprocess.check_output([args.kedge, "--version"], text=True).strip()
     retention = "No image is deleted, which is the default."
     if args.retention_days:
         retention = f"Replaced images are archived after {args.retention_days} days, and deleted a month later."
     return (
-        f"# {args.days} days of updates on {args.tags:,} tags\n\n"
-        f"Measured by `benchmarks/year.py` with {release} on {os.cpu_count()} cores. Each day has a new EPSS file\n"
+        f"The run simulates {args.days} days of updates on {args.tags:,} tags. Each day has a new EPSS file\n"
         f"with {args.scores:,} scores, {NEW_ADVISORIES} new and {CHANGED_ADVISORIES} changed advisories, and "
         f"{args.rebuilds} rebuilt tags.\n{retention}"
     )
@@ -240,10 +229,11 @@ def main() -> None:
     parser.add_argument("--rebuilds", type=int, default=15, help="tags that are rebuilt each day")
     parser.add_argument("--scores", type=int, default=30_000, help="rows of the EPSS file; the real one has 300,000")
     parser.add_argument("--retention-days", type=int, help="archive replaced images at this age, then delete them")
-    parser.add_argument("--output", type=pathlib.Path, default=HERE / "results/year.md")
+    parser.add_argument("--output", type=pathlib.Path, help="write this file instead of results/operations.md")
     args = parser.parse_args()
     if args.rebuilds > args.tags:
         parser.error("--rebuilds must not exceed --tags")
+    build = results_page.describe_build(args.kedge)
     with tempfile.TemporaryDirectory(prefix="kedge-year-") as directory:
         work = pathlib.Path(directory)
         mirror, config = work / "feeds", work / "kedge.toml"
@@ -259,7 +249,11 @@ def main() -> None:
             lines = simulate(args, node, clock, mirror)
         finally:
             node.stop()
-        args.output.write_text("\n".join([describe(args), "", *lines, "", *keyspaces(args.kedge, node), "", METHOD, ""]))
+        figures = "\n".join([describe(args), "", *lines, "", *keyspaces(args.kedge, node)])
+    if args.output:
+        args.output.write_text(f"{results_page.source_line(build, sys.argv)}\n\n{figures}\n")
+    else:
+        results_page.write("year", build, figures)
 
 
 if __name__ == "__main__":
