@@ -91,8 +91,12 @@ check_documents() { .ci/documents.sh; }
 check_browser() { .ci/browser.sh; }
 check_sign_on() { .ci/sign-on.sh; }
 check_notifications() { .ci/notifications.sh; }
-check_python() { .ci/python.sh; }
 check_packages() { .ci/packages.sh; }
+
+check_python() {
+  python3 -B benchmarks/results_page_test.py
+  .ci/python.sh
+}
 
 check_lints() {
   cargo clippy --workspace --all-targets --locked --quiet --keep-going -- -D warnings

@@ -93,7 +93,7 @@ readme_example() {
   unset 'running[1]'
   inside journalctl --unit kedge >"$work/journal.log"
   grep -q "layers are read in sandboxed child processes" "$work/journal.log" || die "layers are not read in isolation"
-  echo "ok: $1: the README's commands find the image's vulnerabilities, on the node and without it"
+  echo "ok: $1: The README's commands find the image's vulnerabilities, with and without the node"
 }
 
 # try_package NAME INSTALL AGAIN VERIFY REMOVE: commands for the machine that runs.
@@ -103,7 +103,7 @@ try_package() {
   inside sh -ec "$2"
   printf '[work.feeds]\nmirror = "/srv/feeds"\n' >>"$root/etc/kedge/kedge.toml"
   inside timeout 120 systemctl enable --now kedge
-  echo "ok: $1: installed, and ready under systemd, in $(since "$started"); $(resident) resident"
+  echo "ok: $1: Installed and ready under systemd in $(since "$started"); $(resident) resident"
   inside sh -ec "$4"
   log_in
   readme_example "$1"
@@ -113,7 +113,7 @@ try_package() {
   [ "$(service MainPID)" != "$pid" ] || die "an upgrade does not restart the node"
   grep -q /srv/feeds "$root/etc/kedge/kedge.toml" || die "an upgrade drops settings"
   inside kedgectl image get "$image" >/dev/null
-  echo "ok: $1: installed again: the node restarts, settings and images stay"
+  echo "ok: $1: Reinstalled: the node restarts, and settings and images are preserved"
 
   [ "$(service WatchdogUSec)" = 1min ] || die "the unit has no watchdog"
   mkdir "$root/etc/systemd/system/kedge.service.d"
@@ -124,13 +124,13 @@ try_package() {
   # shellcheck disable=SC2016 # It is for the shell inside.
   until_inside 180 sh -c '[ "$(systemctl show --property NRestarts --value kedge)" = 1 ] && systemctl is-active kedge'
   inside kedgectl image get "$image" >/dev/null
-  echo "ok: $1: the watchdog, set from 60 to 10 s, replaces a node that hangs, in $(since "$started")"
+  echo "ok: $1: With its timeout lowered from 60 to 10 s, the watchdog restarts a hung node in $(since "$started")"
 
   inside sh -ec "$5"
   [ "$(service ActiveState)" = inactive ] || die "the service is $(service ActiveState) after its removal"
   [ ! -e "$root/usr/bin/kedge" ] || die "the program stays after its removal"
   [ -d "$root/var/lib/kedge/data/log" ] || die "the removal deletes data"
-  echo "ok: $1: removed: the service ends, data stays"
+  echo "ok: $1: Removed: the service stops, and the data is preserved"
   shut_down
 }
 
@@ -171,7 +171,7 @@ inside systemd-run --quiet --unit kedge --uid 10001 --property RootDirectory=/sr
   --property NoNewPrivileges=yes --setenv KEDGE_FEEDS_MIRROR=/srv/feeds --setenv KEDGE_ADMIN_PASSWORD="password-of-$$" \
   "${container[@]}"
 inside KEDGE_URL=http://127.0.0.1:8228 kedgectl system wait --timeout 2m
-echo "ok: image: ready in $(since "$started"); $(resident) resident"
+echo "ok: image: Ready in $(since "$started"); $(resident) resident"
 echo "password-of-$$" | inside kedgectl login http://127.0.0.1:8228 --username admin --password-stdin
 readme_example image
 shut_down
@@ -184,8 +184,8 @@ started=$(now)
 "$work/kedgectl" db update --offline --mirror "${FEEDS:-$PWD/.ci/e2e/feeds}" --db-dir "$work/db" --progress plain
 "$work/kedgectl" install airgap-bundle "$work/kedge.tar" --release "$packages" --key "$work/ours.pem" --db-dir "$work/db"
 data_bytes=$(tar -xOf "$work/kedge.tar" kedge/feeds.bundle | wc -c)
-echo "ok: bundle: made from feeds and release in $(since "$started"):" \
-  "$(stat --format %s "$work/kedge.tar" | numfmt --to si)B, of which data $(numfmt --to si "$data_bytes")B"
+echo "ok: bundle: Built from the feeds and the release in $(since "$started"):" \
+  "$(stat --format %s "$work/kedge.tar" | numfmt --to si)B, including $(numfmt --to si "$data_bytes")B of feed data"
 boot bundle "$work/kedge.tar" "$work/ours.pub"
 started=$(now)
 inside sh -ec 'cd /srv; tar -xf kedge.tar
@@ -193,15 +193,15 @@ inside sh -ec 'cd /srv; tar -xf kedge.tar
   (cd kedge/ && sha256sum --quiet --check SHA256SUMS)
   kedge/install --key ours.pub' | tee "$work/install.log"
 grep -q '^data *imported' "$work/install.log" || die "the data was not imported"
-echo "ok: bundle: from the file to a node with data in $(since "$started")"
+echo "ok: bundle: From the bundle file to a node with data in $(since "$started")"
 log_in
 # shellcheck disable=SC2016
 inside sh -ec 'kedgectl image add example.com/kedge:1 --from oci-archive:"$(echo /srv/kedge/kedge-*-image-*.tar)" --wait
   kedgectl image check example.com/kedge:1 --detail'
-echo "ok: bundle: from the file to the first verdict in $(since "$started"); $(resident) resident"
+echo "ok: bundle: From the bundle file to the first verdict in $(since "$started"); $(resident) resident"
 inside kedgectl feed status
 started=$(now)
 inside /srv/kedge/install | grep "before: kedge"
 inside kedgectl image get example.com/kedge:1 >/dev/null
-echo "ok: bundle: the same file upgrades in $(since "$started"), and images stay"
+echo "ok: bundle: An upgrade from the same file takes $(since "$started") and preserves the images"
 shut_down
