@@ -59,6 +59,46 @@ fn arrows() {
     assert_none(&broken);
 }
 
+/// Top directories, each with the directories whose crates it must not depend on.
+const FORBIDDEN_DIRECTIONS: [(&str, &[&str]); 3] = [
+    ("actors/", &["node/", "cli/"]),
+    ("cluster/", &["actors/", "node/", "cli/"]),
+    ("storage/", &["actors/", "node/", "cli/"]),
+];
+
+/// Unlike `arrows.txt`, this rule also applies to the dependencies of tests.
+#[test]
+fn lower_directories_do_not_depend_on_higher_ones() {
+    let manifests = manifests();
+    let locations: BTreeMap<&str, String> = manifests
+        .iter()
+        .map(|(path, text)| (package_name(text).expect("a package has a name"), relative(path)))
+        .collect();
+
+    let mut broken = Vec::new();
+    for (path, manifest) in &manifests {
+        let from = relative(path);
+        let rule = FORBIDDEN_DIRECTIONS.iter().find(|(directory, _)| from.starts_with(directory));
+        let Some((_, forbidden)) = rule else { continue };
+
+        // The prefix of a table such as `[target.'cfg(unix)'.dependencies]` does not matter.
+        let tables: Vec<&str> = manifest
+            .lines()
+            .filter_map(|line| line.strip_prefix('[')?.strip_suffix(']'))
+            .filter(|table| table.ends_with("dependencies"))
+            .collect();
+
+        for dependency in dependencies(manifest, &tables) {
+            let Some(to) = locations.get(dependency.as_str()) else { continue };
+            if forbidden.iter().any(|directory| to.starts_with(directory)) {
+                broken.push(format!("{from}: must not depend on {dependency} ({to})"));
+            }
+        }
+    }
+
+    assert_none(&broken);
+}
+
 /// A name that only some files may mention.
 struct Fence {
     word: &'static str,

@@ -6,9 +6,10 @@
 //! into one table, from which the tests generate the OpenAPI document.
 //!
 //! The server, the CLI and the console all compile against these types, so the crate uses no HTTP
-//! library, does no IO, and depends on no workspace crate except `kedge-model` (for permissions)
-//! and `kedge-artifact` (for times, digests and findings). The server converts between these types
-//! and the domain types; the conversion of findings is here, because local scans also use it.
+//! library, does no IO, and depends on no workspace crate except `kedge-model` (for permissions),
+//! `kedge-artifact` (for times, digests and findings) and `kedge-remedy` (for fix plans). The
+//! server converts between these types and the domain types; the conversion of findings is here,
+//! because local scans also use it.
 //!
 //! Every body follows these rules:
 //! - A property without a value is omitted. It is `null` only if the contract marks it nullable.
@@ -33,6 +34,14 @@ pub mod query;
 #[cfg(test)]
 mod released;
 pub mod routes;
+
+// Another crate's `cfg(test)` derives are not visible here, so the tests compile the source of
+// `kedge-remedy` themselves to get its OpenAPI schemas (docs/decisions/051-layout.md).
+#[cfg(test)]
+#[path = "../../../storage/remedy/src/lib.rs"]
+mod remedy;
+#[cfg(not(test))]
+use kedge_remedy as remedy;
 
 pub use kedge_model::password;
 

@@ -9,11 +9,8 @@ use crate::reasons;
 use crate::scenario::{Change, Scenario, State};
 use crate::steps::{Describer, other_base};
 use crate::text::{agree, count};
-use kedge_api::kedge::findings::convert;
-use kedge_api::kedge::fix_plan::{
-    FixPlan, FixStep, FixStepKind, PlanBase, PlanOutcome, PlanVerdict,
-};
 use kedge_artifact::not_checked::not_checked;
+use kedge_remedy::{FixPlan, FixStep, FixStepKind, NotChecked, PlanBase, PlanOutcome, PlanVerdict};
 
 /// Computes the fix plan of an asset.
 #[must_use]
@@ -154,11 +151,11 @@ fn add_gaps(plan: &mut FixPlan, scenario: &Scenario<'_>, now: &State<'_>, checks
             gaps.push(gap);
         }
     }
-    plan.not_checked = convert::not_checked(&gaps);
+    plan.not_checked = gaps.iter().map(NotChecked::from).collect();
     if let Some(rebased) = scenario.rebased {
         let (known, on_new_base) = (now.gaps(), rebased.matches.gaps(&rebased.sbom));
         let added = not_checked(on_new_base.iter().filter(|it| it.is_gap() && !known.contains(it)));
-        plan.not_checked.extend(convert::not_checked(&added).into_iter().map(|mut gap| {
+        plan.not_checked.extend(added.iter().map(NotChecked::from).map(|mut gap| {
             gap.message = format!("on the new base image, {}", gap.message);
             gap
         }));

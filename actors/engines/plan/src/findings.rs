@@ -1,10 +1,9 @@
 //! Compares, counts and orders findings.
 
-use kedge_api::kedge::fix_plan::PackageVulnerabilities;
-use kedge_api::kedge::summary::FindingCounts;
 use kedge_artifact::advisory::{FixState, SeverityRank};
 use kedge_artifact::finding::Finding;
 use kedge_artifact::package::PackageId;
+use kedge_remedy::{FindingCounts, PackageVulnerabilities};
 use std::cmp::{Ordering, Reverse};
 use std::collections::HashMap;
 

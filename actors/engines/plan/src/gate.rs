@@ -2,12 +2,12 @@
 
 use crate::input::{Checks, Prediction, Threshold};
 use crate::scenario::State;
-use kedge_api::kedge::fix_plan::PlanVerdict;
 use kedge_artifact::enrichment::KEV_MISSING;
 use kedge_artifact::finding::Finding;
 use kedge_policy::evaluation::{FinalReason, PolicyFinding};
 use kedge_policy::gates::vulnerabilities::trigger_id;
 use kedge_policy::{Action, Evaluation};
+use kedge_remedy::PlanVerdict;
 use std::borrow::Cow;
 use std::collections::HashMap;
 

@@ -8,9 +8,9 @@
 use crate::limits::VIA_MAX;
 use crate::origin::{Origin, is_application};
 use crate::versions::{inexactness, is_go_toolchain, is_in_series};
-use kedge_api::kedge::fix_plan::StepInstruction;
 use kedge_artifact::package::{Package, PackageKind};
 use kedge_artifact::sbom::Sbom;
+use kedge_remedy::StepInstruction;
 use std::collections::BTreeSet;
 
 /// The package that provides each OS package manager, and its command to upgrade packages.

@@ -8,10 +8,10 @@ use crate::places;
 use crate::text::{agree, list, list_up_to};
 use crate::units::family;
 use crate::versions::{compatibility, inexactness, is_go_toolchain, is_pre_release};
-use kedge_api::kedge::fix_plan::{FixStep, StepInstruction};
 use kedge_artifact::java::manager_of;
 use kedge_artifact::package::{Package, PackageKind};
 use kedge_artifact::sbom::Sbom;
+use kedge_remedy::{FixStep, StepInstruction};
 use std::collections::BTreeSet;
 
 /// The upgrade in one place.

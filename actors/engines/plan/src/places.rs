@@ -2,9 +2,9 @@
 //! Python environment or program that contains it needs its own change.
 
 use crate::instructions::Upgrade;
-use kedge_api::kedge::fix_plan::StepInstruction;
 use kedge_artifact::package::{Package, PackageKind};
 use kedge_artifact::sbom::{Sbom, TargetKind};
+use kedge_remedy::StepInstruction;
 use std::collections::BTreeMap;
 
 /// Files that describe the project in their directory, together with other files.

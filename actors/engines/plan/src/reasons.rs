@@ -5,7 +5,6 @@ use crate::gate::{Assessment, names_finding};
 use crate::input::{Checks, Threshold};
 use crate::limits::MESSAGES_MAX;
 use crate::text::{agree, list};
-use kedge_api::kedge::fix_plan::PolicyReason;
 use kedge_artifact::advisory::{FixState, SeverityRank};
 use kedge_artifact::finding::Finding;
 use kedge_policy::document::PolicyRule;
@@ -13,6 +12,7 @@ use kedge_policy::evaluate::EVALUATION_ERROR;
 use kedge_policy::evaluation::{FinalReason, PolicyFinding};
 use kedge_policy::gates::vulnerabilities::trigger_id;
 use kedge_policy::{Action, Evaluation, PolicyDocument};
+use kedge_remedy::PolicyReason;
 use std::collections::HashSet;
 
 const INCOMPLETE: &str = "A rule could not be evaluated completely.";

@@ -6,11 +6,11 @@ use crate::input::{Asset, Checks};
 use crate::search::{Reach, Search, Target};
 use crate::units::{self, Unit};
 use crate::versions::{is_in_series, is_pre_release};
-use kedge_api::kedge::fix_plan::FixStepKind;
 use kedge_artifact::finding::{Finding, Matches};
 use kedge_artifact::package::{Package, PackageId};
 use kedge_artifact::problem::Problem;
 use kedge_artifact::sbom::Sbom;
+use kedge_remedy::FixStepKind;
 use std::collections::{HashMap, HashSet};
 
 /// One step of a plan, before it is described.

@@ -10,12 +10,12 @@ use crate::minimal::Assessments;
 use crate::origin::Graph;
 use crate::scenario::{self, Change, Scenario};
 use crate::text::{agree, count, list};
-use kedge_api::kedge::fix_plan::{
-    FixStep, FixStepKind, PackageUpgrade, PlanBase, PlanFinding, SeriesAlternative,
-};
 use kedge_artifact::finding::Finding;
 use kedge_artifact::package::Package;
 use kedge_artifact::sbom::Sbom;
+use kedge_remedy::{
+    FixStep, FixStepKind, PackageUpgrade, PlanBase, PlanFinding, SeriesAlternative,
+};
 use std::collections::HashSet;
 
 pub(crate) struct Describer<'a> {

@@ -3,6 +3,8 @@
 
 pub mod convert;
 
+pub use crate::remedy::NotChecked;
+
 use crate::routes::Access::InAccount;
 use crate::routes::ApiFamily;
 use kedge_artifact::digest::Digest;
@@ -124,20 +126,6 @@ pub struct ImageFindings {
     /// Gaps, one entry per kind. Everything that is not listed here was checked.
     #[serde(default)]
     pub not_checked: Vec<NotChecked>,
-}
-
-/// A kind of gap: content that could not be read, parsed or matched against advisory data.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(ToSchema))]
-pub struct NotChecked {
-    /// Stable gap code.
-    pub code: String,
-    /// One-line description of what was not checked, where and why.
-    pub message: String,
-    /// Number of gaps of this kind.
-    pub count: u64,
-    /// The first few affected locations.
-    pub places: Vec<String>,
 }
 
 /// A vulnerability in a package.

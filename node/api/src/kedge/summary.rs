@@ -1,5 +1,7 @@
 //! Counts of an account's images and findings.
 
+pub use crate::remedy::FindingCounts;
+
 use crate::anchore::search::LookedAt;
 use crate::kedge::finding_list::FindingPage;
 use crate::routes::Access::InAccount;
@@ -160,22 +162,6 @@ pub struct VerdictCounts {
     pub stop: u64,
     /// Not evaluated, or incomplete.
     pub none: u64,
-}
-
-/// Finding counts by severity, fix availability and known exploitation.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(ToSchema))]
-pub struct FindingCounts {
-    pub critical: u64,
-    pub high: u64,
-    pub medium: u64,
-    pub low: u64,
-    pub negligible: u64,
-    pub unknown: u64,
-    /// Number of findings that have a fix.
-    pub fixable: u64,
-    /// Number of known exploited findings. Null while the `kev` feed has no data.
-    pub known_exploited: Option<u64>,
 }
 
 #[cfg(test)]

@@ -1,11 +1,11 @@
 //! Changes of the base image.
 
 use crate::fixture::*;
-use kedge_api::kedge::fix_plan::{FixPlan, PlanVerdict};
 use kedge_artifact::advisory::SeverityRank;
 use kedge_artifact::package::Package;
 use kedge_artifact::sbom::Sbom;
 use kedge_plan::{BaseCandidate, CurrentBase, is_newer_tag};
+use kedge_remedy::{FixPlan, PlanVerdict};
 
 fn feed() -> Feed {
     Feed::default()

@@ -1,6 +1,5 @@
 //! An in-memory advisory source, and builders for packages and policies.
 
-use kedge_api::kedge::fix_plan::{FixPlan, FixStep};
 use kedge_artifact::advisory::*;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::distro::Distro;
@@ -15,6 +14,7 @@ use kedge_plan::{Asset, BaseCandidate, Checks, CurrentBase, PolicyCheck, Predict
 use kedge_policy::document::{PolicyRule, RuleParam};
 use kedge_policy::facts::Previous;
 use kedge_policy::{Evaluation, ImageFacts, Policy, PolicyContext};
+use kedge_remedy::{FixPlan, FixStep};
 use std::sync::Arc;
 
 const NOW: Timestamp = Timestamp(1_000);

@@ -1,10 +1,10 @@
 //! Packages that several projects or environments contain, and the user's own projects.
 
 use crate::fixture::*;
-use kedge_api::kedge::fix_plan::FixStep;
 use kedge_artifact::package::{Location, Package, PackageKind};
 use kedge_artifact::sbom::{Relationship, RelationshipKind};
 use kedge_plan::CurrentBase;
+use kedge_remedy::FixStep;
 
 fn at(kind: PackageKind, name: &str, version: &str, paths: &[&str]) -> Package {
     let location = |path: &&str| Location { path: (*path).into(), layer: None };

@@ -1,10 +1,10 @@
 //! Compares plans with a brute-force search on small random assets.
 
 use crate::fixture::*;
-use kedge_api::kedge::fix_plan::{FixStep, PlanVerdict};
 use kedge_artifact::advisory::SeverityRank;
 use kedge_artifact::sbom::Sbom;
 use kedge_policy::Policy;
+use kedge_remedy::{FixStep, PlanVerdict};
 use proptest::collection::{btree_set, vec};
 use proptest::prelude::*;
 

@@ -1,10 +1,10 @@
 //! Target versions, grouping and instructions.
 
 use crate::fixture::*;
-use kedge_api::kedge::fix_plan::{FixStep, FixStepKind};
 use kedge_artifact::advisory::SeverityRank;
 use kedge_artifact::package::{Package, PackageKind, SourcePackage};
 use kedge_artifact::sbom::{Relationship, RelationshipKind};
+use kedge_remedy::{FixStep, FixStepKind};
 
 fn only_step(packages: Vec<Package>, feed: &Feed) -> FixStep {
     let mut plan = Setup::default().plan(&sbom(packages), feed);

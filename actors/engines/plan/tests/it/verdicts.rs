@@ -1,11 +1,11 @@
 //! Predicted verdicts and the reasons for them.
 
 use crate::fixture::*;
-use kedge_api::kedge::fix_plan::PlanVerdict;
 use kedge_artifact::advisory::SeverityRank;
 use kedge_artifact::problem::Problem;
 use kedge_artifact::sbom::Sbom;
 use kedge_plan::{Asset, Checks, Threshold};
+use kedge_remedy::PlanVerdict;
 
 const HIGH: Threshold =
     Threshold { severity: Some(SeverityRank::High), known_exploited: false, secret_count: 0 };

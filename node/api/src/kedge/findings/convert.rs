@@ -118,13 +118,7 @@ pub fn problem(problem: &Problem) -> api::Problem {
 /// Converts a list of gaps.
 #[must_use]
 pub fn not_checked(gaps: &[NotChecked]) -> Vec<api::NotChecked> {
-    let row = |gap: &NotChecked| api::NotChecked {
-        code: gap.code.clone(),
-        message: gap.message.clone(),
-        count: gap.count as u64,
-        places: gap.places.clone(),
-    };
-    gaps.iter().map(row).collect()
+    gaps.iter().map(api::NotChecked::from).collect()
 }
 
 /// Returns the name of a fix state in the API.
