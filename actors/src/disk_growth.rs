@@ -5,7 +5,7 @@
 
 use crate::limits::{DISK_HISTORY_BYTES_MAX, DISK_HISTORY_DAYS, DISK_SAMPLES_MIN};
 use crate::runtime::fault::Fault;
-use kedge_artifact::time::Timestamp;
+use kedge_artifact::time::{DAY_MS, Timestamp};
 use kedge_cluster::Handle;
 use kedge_state::{feed, feed_sync};
 use kedge_storage::blobs::BlobDigest;
@@ -14,8 +14,6 @@ use serde::{Deserialize, Serialize};
 use std::collections::HashSet;
 use std::io;
 use std::path::{Path, PathBuf};
-
-const DAY_MS: i64 = 86_400_000;
 
 /// Nodes exchange this type as JSON.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

@@ -8,7 +8,7 @@
 //! log has no vote and there is no marker, the log was therefore lost, regardless of which other
 //! files remain.
 
-use std::fs::{self, File};
+use std::fs;
 use std::io;
 use std::path::Path;
 
@@ -52,7 +52,7 @@ pub(crate) fn check_log(root: &Path, identity: Identity, log: &Log) -> Result<()
         save_initial_vote(log, identity.node)?;
     }
     if found.is_some() {
-        let deleted = fs::remove_file(&path).and_then(|()| File::open(root)?.sync_all());
+        let deleted = fs::remove_file(&path).and_then(|()| kedge_storage::sync_dir(root));
         deleted.map_err(StartError::State)?;
     }
     Ok(())

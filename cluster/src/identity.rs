@@ -232,7 +232,7 @@ pub(crate) fn write(root: &Path, identity: Identity) -> Result<(), IdentityError
         file.write_all(text.as_bytes())?;
         file.sync_all()?;
         fs::rename(&temporary, &path)?;
-        File::open(root)?.sync_all()
+        kedge_storage::sync_dir(root)
     });
     written.map_err(|source| IdentityError::Io { operation: "write", path, source })
 }

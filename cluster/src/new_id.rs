@@ -89,8 +89,7 @@ pub(crate) fn finish(data: &DataDir) -> Result<(), JoinClusterError> {
 }
 
 fn sync(folder: &Path) -> Result<(), JoinClusterError> {
-    let synced = fs::File::open(folder).and_then(|folder| folder.sync_all());
-    synced.map_err(io_error("sync", folder))
+    kedge_storage::sync_dir(folder).map_err(io_error("sync", folder))
 }
 
 /// Moves the log, snapshots and state of the old ID to `set-aside/`, replacing any earlier contents

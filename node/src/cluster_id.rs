@@ -16,7 +16,7 @@ use kedge_cluster::identity::IdentityError;
 use kedge_cluster::{ClusterId, Identity};
 use kedge_rest::Starting;
 use serde::{Deserialize, Serialize};
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, OpenOptions};
 use std::io::Write as _;
 use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
@@ -290,7 +290,7 @@ fn replace(path: &Path, text: &str, mode: u32, owner: Option<(u32, u32)>) -> Res
         file.sync_all()?;
         fs::rename(&temporary, path)?;
         let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty());
-        Ok(File::open(folder.unwrap_or(Path::new(".")))?.sync_all()?)
+        Ok(kedge_storage::sync_dir(folder.unwrap_or(Path::new(".")))?)
     };
     let written = write();
     if written.is_err() {

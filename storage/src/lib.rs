@@ -28,4 +28,4 @@ pub mod private_files;
 pub mod failpoint;
 
 mod files;
-pub use files::is_disk_full;
+pub use files::{is_disk_full, sync_dir};

@@ -98,7 +98,8 @@ fn handlers_destructure_their_requests() {
 
 #[test]
 fn clients_call_operations_instead_of_paths() {
-    let is_path = |text: &str| {
+    let is_path = |literal: &str| {
+        let text = literal.trim_matches('"');
         let prefixes = ["/v2/", "/kedge/v1/"];
         prefixes.iter().any(|prefix| text.starts_with(prefix) && text.len() > prefix.len())
     };

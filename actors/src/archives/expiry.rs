@@ -5,7 +5,7 @@ use super::{Archives, RunningImages, images, unused_since};
 use crate::limits::EXPIRED_AT_ONCE_MAX;
 use crate::runtime::fault::Fault;
 use kedge_artifact::digest::Digest;
-use kedge_artifact::time::Timestamp;
+use kedge_artifact::time::{DAY_MS, Timestamp};
 use kedge_layers::lineage::{StatedBase, chain_ids};
 use kedge_model::command::Command;
 use kedge_model::image::{AnalysisState, Image, ImageTag, Tag};
@@ -13,8 +13,6 @@ use kedge_model::lifecycle::{Conditions, LifecyclePolicy};
 use kedge_model::tokens::AccountName;
 use kedge_state::{lifecycle, tag};
 use std::collections::{HashMap, HashSet};
-
-const DAY_MS: i64 = 24 * 3_600_000;
 
 /// The annotation that marks an image as a base image.
 const MARK: &str = "anchore.user/marked_base_image";

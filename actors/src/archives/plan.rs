@@ -2,12 +2,10 @@
 
 use kedge_artifact::digest::Digest;
 use kedge_artifact::text::wildcard;
-use kedge_artifact::time::Timestamp;
+use kedge_artifact::time::{DAY_MS, Timestamp};
 use kedge_model::archive::{Exclude, Rule, Selector, Terms, Transition};
 use kedge_model::image::ImageTag;
 use std::collections::{BTreeSet, HashMap, HashSet};
-
-const DAY_MS: i64 = 24 * 3_600_000;
 
 /// An analyzed image, which may be archived.
 #[derive(Debug, Clone)]

@@ -4,7 +4,7 @@ use super::Archives;
 use crate::estate::finding_list::current_sources;
 use crate::limits::EXPIRED_AT_ONCE_MAX;
 use crate::runtime::fault::Fault;
-use kedge_artifact::time::Timestamp;
+use kedge_artifact::time::{DAY_MS, Timestamp};
 use kedge_model::application::{Artifact, Version};
 use kedge_model::retention::{Change, Expired, Settings};
 use kedge_model::source::Source;
@@ -13,8 +13,6 @@ use kedge_state::row::StateError;
 use kedge_state::{application, exception, image, relationship, retention, source};
 use kedge_storage::kv::View;
 use std::collections::{BTreeMap, BTreeSet};
-
-const DAY_MS: i64 = 86_400_000;
 
 type Read<T> = Result<T, StateError>;
 

@@ -1,8 +1,8 @@
 //! Selects and verifies the base of an incremental backup. The base is always a full backup, so a
 //! restore needs at most two files.
 
-use super::{DAY_MS, StoredBackup, past, reading};
-use kedge_artifact::time::Timestamp;
+use super::{StoredBackup, past, reading};
+use kedge_artifact::time::{DAY_MS, Timestamp};
 use kedge_cluster::ClusterId;
 use kedge_cluster::offline::backup::{Base, Passphrase, contents};
 use kedge_offsite::Store;

@@ -45,8 +45,6 @@ const LISTING_TTL: Duration = Duration::from_secs(3_600);
 const RETRY: Duration = Duration::from_secs(600);
 /// The permission that the machine's role needs to store backups in a bucket.
 const ROLE_NEEDS: &str = "access to the bucket";
-const MINUTE_MS: i64 = 60_000;
-const DAY_MS: i64 = 24 * 60 * MINUTE_MS;
 
 type BackupResult = Result<BackupSummary, BackupError>;
 

@@ -1,9 +1,7 @@
 //! Backup retention, computed from the backups' creation times.
 
-use kedge_artifact::time::Timestamp;
+use kedge_artifact::time::{DAY_MS, Timestamp};
 use std::collections::BTreeSet;
-
-const DAY_MS: i64 = 86_400_000;
 
 /// How many backups each rule retains. One backup can satisfy several rules.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -1,9 +1,9 @@
 //! Decides from a listing which action is due, and which backups to delete.
 
+use super::StoredBackup;
 use super::options::BackupOptions;
 use super::retention::RetentionRules;
-use super::{DAY_MS, MINUTE_MS, StoredBackup};
-use kedge_artifact::time::Timestamp;
+use kedge_artifact::time::{DAY_MS, MINUTE_MS, Timestamp};
 
 /// The last test restore started on this node.
 #[derive(Debug, Clone, Copy)]

@@ -1,11 +1,9 @@
 //! Explains a re-evaluation by comparing a verdict's inputs with those of the previous verdict.
 
 use kedge_artifact::digest::Digest;
-use kedge_artifact::time::Timestamp;
+use kedge_artifact::time::{DAY_MS, Timestamp};
 use kedge_model::evaluation::Evaluation;
 use kedge_model::source::RecordedVerdict;
-
-const DAY_MS: i64 = 86_400_000;
 
 /// The inputs of a verdict for an image or a source.
 #[derive(Debug, Clone, Copy)]

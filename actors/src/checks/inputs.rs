@@ -5,15 +5,13 @@ use crate::checks::evaluator::{CompiledPolicy, Evaluator};
 use crate::checks::matcher::engine_version;
 use kedge_artifact::advisory::{AdvisorySource, EndOfLife};
 use kedge_artifact::digest::Digest;
-use kedge_artifact::time::Timestamp;
+use kedge_artifact::time::{DAY_MS, Timestamp};
 use kedge_feeds::dataset::Dataset;
 use kedge_model::asset::StoredAsset;
 use kedge_policy::fingerprint::short_hash;
 use kedge_policy::{Policy, RequiredContext};
 use parking_lot::Mutex;
 use std::fmt::Write as _;
-
-const DAY_MS: i64 = 86_400_000;
 
 /// The latest result of [`coverage_key`], with the ID and build time of its generation.
 #[derive(Default)]

@@ -7,13 +7,11 @@ use super::{Images, ReportContext};
 use crate::estate::{Estate, Hit, ImageHits, ReportImage};
 use crate::limits::{REPORT_DISTINCT_MAX, REPORT_IMAGES_AT_A_TIME};
 use kedge_artifact::advisory::{FixState, SeverityRank};
-use kedge_artifact::time::Timestamp;
+use kedge_artifact::time::{DAY_MS, Timestamp};
 use kedge_model::image::AnalysisState;
 use kedge_report::Cell;
 use std::cmp::Reverse;
 use std::sync::Arc;
-
-const DAY_MS: i64 = 86_400_000;
 
 /// Size of the first batch of images. Small, so that the first rows arrive quickly.
 const FIRST_IMAGES: usize = 64;

@@ -9,7 +9,7 @@ use crate::limits::REPORT_IMAGES_AT_A_TIME;
 use crate::runtime::shared::Shared;
 use kedge_artifact::advisory::SeverityRank;
 use kedge_artifact::digest::Digest;
-use kedge_artifact::time::Timestamp;
+use kedge_artifact::time::{DAY_MS, Timestamp};
 use kedge_model::asset::StoredAsset;
 use kedge_model::image::Tag;
 use kedge_model::source::Source;
@@ -19,8 +19,6 @@ use kedge_state::{image, tag};
 use kedge_storage::kv::View;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-
-const DAY_MS: f64 = 86_400_000.0;
 
 /// A vulnerability in a package of a tag.
 pub(super) struct Row {
@@ -66,7 +64,7 @@ pub(super) fn follow(images: &[(Timestamp, &ImageHits)], now: Timestamp) -> Vec<
     let mut open: BTreeMap<Key, (Arc<Hit>, Timestamp)> = BTreeMap::new();
     let mut rows = Vec::new();
     let row = |hit: Arc<Hit>, found: Timestamp, fixed: Option<Timestamp>| {
-        let days = (fixed.unwrap_or(now).0 - found.0).max(0) as f64 / DAY_MS;
+        let days = (fixed.unwrap_or(now).0 - found.0).max(0) as f64 / DAY_MS as f64;
         let (tag, has_kev_data, note) = Default::default();
         let days = (days * 10.0).round() / 10.0;
         Row { tag, hit: Some(hit), found, fixed, days, has_kev_data, note }

@@ -4,6 +4,7 @@ use crate::world::{World, image};
 use kedge_actors::archives::Archives;
 use kedge_actors::images::results::Results;
 use kedge_artifact::digest::Digest;
+use kedge_artifact::time::DAY_MS;
 use kedge_model::archive::{Change, Exclude, Selector, Terms, Transition};
 use kedge_model::command::{Command, Response, entities};
 use kedge_model::image::AnalysisResult;
@@ -11,8 +12,6 @@ use kedge_model::job::JobKind;
 use kedge_model::lifecycle::{self, Conditions, Settings};
 use kedge_state::archive;
 use std::sync::Arc;
-
-const DAY_MS: i64 = 24 * 3_600_000;
 
 async fn analyze(world: &World, content: &str) {
     let (shared, until) = (&world.shared, world.shared.now().plus_ms(60_000));

@@ -1,6 +1,7 @@
 use crate::work::{Script, Waits, pool};
 use crate::world::{PACE, World};
 use kedge_actors::analyzers::lease_watch::{self, LeaseWatch};
+use kedge_artifact::time::{DAY_MS, HOUR_MS};
 use kedge_model::command::{Command, Response};
 use kedge_model::job::{Job, JobKind, JobState};
 use kedge_model::rejection::RejectionCode;
@@ -9,9 +10,6 @@ use ractor::{Actor, ActorRef};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use tokio::time::Instant;
-
-const HOUR_MS: i64 = 3_600_000;
-const DAY_MS: i64 = 24 * HOUR_MS;
 
 async fn watch(world: &World) -> ActorRef<lease_watch::Message> {
     let arguments = (Arc::clone(&world.shared), world.duty.subscribe());

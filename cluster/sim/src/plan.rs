@@ -1,6 +1,7 @@
 //! The fault schedule. It is drawn from the seed before the run, so events during the run cannot
 //! affect it.
 
+use kedge_artifact::time::HOUR_MS;
 use kedge_model::tokens::NodeId;
 
 use crate::network::LinkConditions;
@@ -84,8 +85,6 @@ pub struct Plan {
     /// Faults with their times in milliseconds.
     pub faults: Vec<(u64, Fault)>,
 }
-
-const HOUR_MS: i64 = 3_600_000;
 
 impl Plan {
     /// Draws the faults for a phase of `steps` seconds that begins at `start_ms`.

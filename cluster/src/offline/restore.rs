@@ -430,8 +430,7 @@ fn put_in_place(work: &Path, root: &Path) -> Result<(), OfflineError> {
 }
 
 pub(crate) fn sync(dir: &Path) -> Result<(), OfflineError> {
-    let synced = File::open(dir).and_then(|dir| dir.sync_all());
-    synced.map_err(OfflineError::io("sync", dir))
+    kedge_storage::sync_dir(dir).map_err(OfflineError::io("sync", dir))
 }
 
 #[cfg(test)]

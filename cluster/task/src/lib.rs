@@ -28,6 +28,17 @@ pub fn spawn_blocking<R: Send + 'static>(work: impl FnOnce() -> R + Send + 'stat
     Blocking::start(work, on_blocking_thread)
 }
 
+/// Runs fallible work on a blocking thread, and waits for its result.
+///
+/// # Errors
+/// Returns the work's error. If the work panics or is canceled, returns the result of `on_abort`.
+pub async fn try_blocking<T: Send + 'static, E: Send + 'static>(
+    work: impl FnOnce() -> Result<T, E> + Send + 'static,
+    on_abort: impl FnOnce(JoinError) -> E,
+) -> Result<T, E> {
+    spawn_blocking(work).await.map_err(on_abort)?
+}
+
 /// Blocking work whose closure and result types are erased.
 pub type Work = Box<dyn FnOnce() -> Output + Send>;
 
@@ -72,6 +83,20 @@ mod tests {
         assert_eq!(spawn_blocking(|| "done".to_owned()).await.unwrap(), "done");
         let error = spawn_blocking(|| -> u8 { panic!("on purpose") }).await.unwrap_err();
         assert_eq!(error.into_panic().downcast_ref(), Some(&"on purpose"));
+    }
+
+    #[tokio::test]
+    async fn try_blocking_returns_the_error_of_the_work() {
+        let result = try_blocking(|| Err::<(), _>("failed"), |_| "aborted").await;
+
+        assert_eq!(result, Err("failed"));
+    }
+
+    #[tokio::test]
+    async fn try_blocking_converts_a_panic_to_an_error() {
+        let result: Result<(), _> = try_blocking(|| panic!("on purpose"), |_| "aborted").await;
+
+        assert_eq!(result, Err("aborted"));
     }
 
     #[tokio::test]

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
+use kedge_artifact::time::DAY_MS;
 use kedge_cluster::options::system_clock;
 use kedge_cluster::status::ClusterStatus;
 use kedge_cluster::{Engine, Handle, Options, Peering};
@@ -10,8 +11,6 @@ use kedge_state::authority;
 
 use crate::common::{create, options, propose, start, stop};
 use crate::loopback::{found, free_address, join, peer_options, until};
-
-const DAY_MS: i64 = 86_400_000;
 
 fn authorities_count(node: &Handle) -> usize {
     node.read(authority::authorities).unwrap().len()

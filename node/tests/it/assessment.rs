@@ -1,6 +1,7 @@
 //! Results while inputs are damaged, old or missing, and the facts that all views share.
 
 use crate::admission::{add, answer, pod, webhook};
+use kedge_artifact::time::DAY_MS;
 use kedge_model::tokens::AccountName;
 use kedge_state::first_seen;
 use kedge_storage::blobs::BlobDigest;
@@ -10,8 +11,6 @@ use kedge_testkit::node::TestNode;
 use kedge_testkit::registry::FakeRegistry;
 use reqwest::StatusCode;
 use serde_json::{Value, json};
-
-const DAY_MS: i64 = 86_400_000;
 
 struct Fixture {
     node: TestNode,

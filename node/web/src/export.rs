@@ -7,9 +7,14 @@ use crate::response::{set, with_headers};
 use crate::words::number;
 use http::header::{CACHE_CONTROL, CONTENT_DISPOSITION, CONTENT_TYPE};
 use http::{HeaderValue, StatusCode};
-use kedge_api::kedge::waivers::WAIVER_PAGE_MAX;
-use kedge_api::operation::Request;
-use kedge_api::routes::{self, Method};
+use kedge_api::anchore::content::GetImageSbomNativeJson;
+use kedge_api::kedge::assets::ListAssets;
+use kedge_api::kedge::exceptions::ListExceptions;
+use kedge_api::kedge::finding_list::ListFindings;
+use kedge_api::kedge::waivers::{ListWaivers, WAIVER_PAGE_MAX};
+use kedge_api::kedge::workloads::ListWorkloads;
+use kedge_api::operation::{Operation as _, Request};
+use kedge_api::routes::Route;
 use kedge_rest::{Body, Response};
 use serde::Deserialize;
 use serde_json::Value;
@@ -18,17 +23,69 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Prefix that precedes the list's API path.
 pub(crate) const PATH: &str = "/export";
 
-/// The API paths of the lists, each with whether it has pages and with its first columns.
-const LISTS: [(&str, bool, &[&str]); 6] = [
-    ("/kedge/v1/findings", true, &["key", "vulnerability.id", "package.name", "asset.name"]),
-    ("/kedge/v1/assets", true, &["name", "kind", "verdict"]),
-    ("/kedge/v1/workloads", true, &["cluster", "namespace", "kind", "name", "verdict"]),
-    ("/kedge/v1/exceptions", false, &["id"]),
-    (WAIVERS, true, &["id", "status", "subject", "scope", "author", "reason"]),
-    (IMAGE_PACKAGES, false, &["name", "version", "kind", "purl"]),
+/// A list that can be exported.
+struct List {
+    route: &'static Route,
+    /// Name of the downloaded file, without its extension.
+    name: &'static str,
+    has_pages: bool,
+    /// The other columns follow in alphabetical order.
+    first_columns: &'static [&'static str],
+}
+
+static LISTS: [List; 6] = [
+    List {
+        route: ListFindings::ROUTE,
+        name: "findings",
+        has_pages: true,
+        first_columns: &["key", "vulnerability.id", "package.name", "asset.name"],
+    },
+    List {
+        route: ListAssets::ROUTE,
+        name: "assets",
+        has_pages: true,
+        first_columns: &["name", "kind", "verdict"],
+    },
+    List {
+        route: ListWorkloads::ROUTE,
+        name: "workloads",
+        has_pages: true,
+        first_columns: &["cluster", "namespace", "kind", "name", "verdict"],
+    },
+    List {
+        route: ListExceptions::ROUTE,
+        name: "exceptions",
+        has_pages: false,
+        first_columns: &["id"],
+    },
+    List {
+        route: ListWaivers::ROUTE,
+        name: "waivers",
+        has_pages: true,
+        first_columns: &["id", "status", "subject", "scope", "author", "reason"],
+    },
+    List {
+        route: GetImageSbomNativeJson::ROUTE,
+        name: "packages",
+        has_pages: false,
+        first_columns: &["name", "version", "kind", "purl"],
+    },
 ];
-const WAIVERS: &str = "/kedge/v1/waivers";
-const IMAGE_PACKAGES: &str = "/v2/images/{image_digest}/sboms/native-json";
+
+impl List {
+    /// Returns the list whose route matches `path`. A path parameter matches any one segment.
+    fn find(path: &str) -> Option<&'static Self> {
+        LISTS.iter().find(|list| {
+            let patterns = list.route.path.split('/');
+            let segments = path.split('/');
+
+            patterns.clone().count() == segments.clone().count()
+                && patterns
+                    .zip(segments)
+                    .all(|(pattern, segment)| pattern.starts_with('{') || pattern == segment)
+        })
+    }
+}
 
 #[derive(Deserialize)]
 struct ListPage {
@@ -99,7 +156,7 @@ fn to_csv(pages: &[Vec<u8>], first: &[&str]) -> Result<Vec<u8>, PageError> {
 }
 
 async fn fetch_pages(client: &Client, list: &Request) -> Result<Vec<Vec<u8>>, PageError> {
-    let has_waivers = list.route.path == WAIVERS;
+    let has_waivers = list.route.path == ListWaivers::ROUTE.path;
     let limit =
         if has_waivers { WAIVER_PAGE_MAX.to_string() } else { EXPORT_PAGE_ROWS.to_string() };
 
@@ -133,27 +190,25 @@ pub(crate) async fn answer(
     path: &str,
     query: Option<&str>,
 ) -> Result<Response, PageError> {
-    let is_sbom =
-        path.starts_with("/v2/images/") && path.split('/').skip(4).eq(["sboms", "native-json"]);
-    let pattern = if is_sbom { IMAGE_PACKAGES } else { path };
-    let list = LISTS.into_iter().find(|(own, ..)| *own == pattern);
-    let route = routes::all().find(|route| route.path == pattern && route.method == Method::Get);
-    let ((_, has_pages, first), route) = list.zip(route).ok_or_else(PageError::not_found)?;
-    let segments: Vec<String> = path.split('/').skip(1).map(str::to_owned).collect();
-    let name = if is_sbom { "packages" } else { segments[segments.len() - 1].as_str() };
-    let disposition = format!("attachment; filename=\"{name}.csv\"");
-    let request = Request { route, path: segments, query: Vec::new(), body: None };
+    let list = List::find(path).ok_or_else(PageError::not_found)?;
+
+    let segments = path.split('/').skip(1).map(str::to_owned).collect();
+    let request = Request { route: list.route, path: segments, query: Vec::new(), body: None };
     let request = forward_query(request, query);
-    let pages = match has_pages {
-        true => fetch_pages(client, &request).await?,
-        false => vec![client.fetch(request).await?],
+    let pages = if list.has_pages {
+        fetch_pages(client, &request).await?
+    } else {
+        vec![client.fetch(request).await?]
     };
-    let csv = kedge_task::spawn_blocking(move || to_csv(&pages, first)).await;
+
+    let csv = kedge_task::spawn_blocking(move || to_csv(&pages, list.first_columns)).await;
     let csv = csv.map_err(|_| PageError::new(StatusCode::BAD_GATEWAY, "The export failed."))?;
+
     let mut response = Response::new(Body::from(csv?));
     set(&mut response, CONTENT_TYPE, "text/csv; charset=utf-8");
     set(&mut response, CACHE_CONTROL, "no-store");
-    let disposition = HeaderValue::from_str(&disposition).expect("the listed paths are ASCII");
+    let disposition = format!("attachment; filename=\"{}.csv\"", list.name);
+    let disposition = HeaderValue::from_str(&disposition).expect("the listed names are ASCII");
     response.headers_mut().insert(CONTENT_DISPOSITION, disposition);
     Ok(with_headers(response))
 }
@@ -162,6 +217,17 @@ pub(crate) async fn answer(
 mod tests {
     use super::*;
     use serde_json::json;
+
+    #[test]
+    fn only_the_path_of_a_list_is_exported() {
+        let name = |path| List::find(path).map(|list| list.name);
+
+        assert_eq!(name("/kedge/v1/waivers"), Some("waivers"));
+        assert_eq!(name("/v2/images/sha256:ab/sboms/native-json"), Some("packages"));
+        assert_eq!(name("/v2/images/sha256:ab/sboms/spdx-json"), None);
+        assert_eq!(name("/kedge/v1/waivers/1"), None);
+        assert_eq!(name("/kedge/v1"), None);
+    }
 
     #[test]
     fn every_field_is_a_column_and_text_is_never_a_formula() {

@@ -1,4 +1,4 @@
-//! Truncates text and matches `*` patterns.
+//! Truncates and escapes text, and matches `*` patterns.
 
 /// Returns the first `chars_max` characters of `text`.
 #[must_use]
@@ -10,6 +10,22 @@ pub fn truncate_chars(text: &str, chars_max: usize) -> String {
 #[must_use]
 pub fn truncate_bytes(text: &str, bytes_max: usize) -> String {
     text[..text.floor_char_boundary(bytes_max)].to_owned()
+}
+
+/// Escapes text for an HTML or XML element, or for an attribute in double quotes.
+#[must_use]
+pub fn escape_markup(text: &str) -> String {
+    let mut escaped = String::with_capacity(text.len());
+    for character in text.chars() {
+        match character {
+            '&' => escaped.push_str("&amp;"),
+            '<' => escaped.push_str("&lt;"),
+            '>' => escaped.push_str("&gt;"),
+            '"' => escaped.push_str("&quot;"),
+            _ => escaped.push(character),
+        }
+    }
+    escaped
 }
 
 /// Returns true if all of `text` matches `pattern`, in which `*` stands for any characters.
@@ -38,6 +54,11 @@ mod tests {
         assert_eq!(truncate_chars("äöü", 2), "äö");
         assert_eq!(truncate_bytes("äöü", 3), "ä");
         assert_eq!(truncate_bytes("äöü", 9), "äöü");
+    }
+
+    #[test]
+    fn markup_characters_become_entities() {
+        assert_eq!(escape_markup("<a b=\"&lt;\">'ä"), "&lt;a b=&quot;&amp;lt;&quot;&gt;'ä");
     }
 
     #[test]

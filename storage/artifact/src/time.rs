@@ -4,6 +4,10 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::fmt;
 use std::str::FromStr;
 
+pub const MINUTE_MS: i64 = 60_000;
+pub const HOUR_MS: i64 = 60 * MINUTE_MS;
+pub const DAY_MS: i64 = 24 * HOUR_MS;
+
 /// Milliseconds since 1970-01-01T00:00:00Z. The text form is RFC 3339 in UTC
 /// (`2026-11-21T10:00:00Z`), with fractional seconds only if they are not zero. The stored form is
 /// an `i64`.
@@ -19,7 +23,7 @@ impl Timestamp {
     /// Whole days from `earlier` to `self`, rounded down; negative when `earlier` is later.
     #[must_use]
     pub const fn days_since(self, earlier: Self) -> i64 {
-        (self.0 - earlier.0).div_euclid(86_400_000)
+        (self.0 - earlier.0).div_euclid(DAY_MS)
     }
 
     /// Adds `ms` milliseconds, saturating at the ends of the range.

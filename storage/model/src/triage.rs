@@ -13,8 +13,6 @@ use serde::{Deserialize, Serialize};
 /// first-seen times.
 pub const LEVEL: u32 = 12;
 
-pub const DAY_MS: i64 = 86_400_000;
-
 /// Event type of the messages that teams and saved views receive automatically.
 pub const NEW_FINDINGS_EVENT: &str = "user.finding.new";
 /// Event type of the messages that a user sends to teams.

@@ -3,7 +3,7 @@
 use crate::apply::{Result, Work, reject};
 use crate::event::{self, Draft};
 use crate::row::{self, StateError, rows};
-use kedge_artifact::time::Timestamp;
+use kedge_artifact::time::{DAY_MS, Timestamp};
 use kedge_model::event::EventLevel;
 use kedge_model::limits::{
     PAGE_ROWS_MAX, REPORT_DAYS_MAX, REPORT_NAME_BYTES_MAX, REPORT_RUNS_MAX, REPORT_TEXT_BYTES_MAX,
@@ -20,8 +20,6 @@ rows! {
     Report => Reports, 1, "report", [];
     Run => ReportRuns, 1, "run of a report", [Run::blobs];
 }
-
-const DAY_MS: i64 = 86_400_000;
 
 fn reports(account: &AccountName) -> Key {
     Key::new(Keyspace::Reports).text(&account.0)

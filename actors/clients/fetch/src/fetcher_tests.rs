@@ -11,7 +11,7 @@ use crate::records::Writer;
 use crate::server::{Reply, Request, Server, file};
 use crate::site::Site;
 use crate::token::Token;
-use kedge_artifact::time::Timestamp;
+use kedge_artifact::time::{DAY_MS, Timestamp};
 use kedge_feeds::Source;
 use kedge_feeds::dataset::InputManifest;
 use kedge_feeds::source::{Document, Documents, Format, Paging, Repository, Updates};
@@ -20,8 +20,6 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
-
-const DAY_MS: i64 = 86_400_000;
 
 const ANY: Source = Source {
     name: "any",

@@ -216,8 +216,7 @@ impl CronDateTime for Utc {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    const HOUR_MS: i64 = 3_600_000;
+    use kedge_artifact::time::HOUR_MS;
 
     fn at(text: &str) -> Timestamp {
         text.parse().unwrap()

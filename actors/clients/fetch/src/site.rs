@@ -326,8 +326,7 @@ pub(crate) async fn blocking<T: Send + 'static>(
     place: &Location,
     work: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> Result<T, FetchError> {
-    let result = kedge_task::spawn_blocking(work).await.map_err(io::Error::other);
-    result.and_then(|result| result).map_err(|error| {
+    kedge_task::try_blocking(work, io::Error::other).await.map_err(|error| {
         if error.kind() == io::ErrorKind::InvalidData {
             return FetchError::Content { place: place.to_string(), what: error.to_string() };
         }

@@ -15,7 +15,7 @@
 //! the old generation or the new one.
 
 use crate::cache::{read_json, remove_all, remove_if_exists, write_json};
-use crate::draft::Draft;
+use crate::draft::{Draft, sync_directory};
 use crate::file::{VerifyError, check_replacement, open_file, open_segment, segment_name};
 use crate::lock::FileLock;
 use crate::on_demand::OnDemand;
@@ -182,7 +182,7 @@ impl LocalStore {
                 fs::rename(&new, &target).map_err(at(&target))?;
             }
         }
-        sync_dir(&segments)?;
+        sync_directory(&segments).map_err(at(&segments))?;
         let name = file_name(manifest, "json");
         let target = self.generations().join(&name);
         let mut draft = Draft::next_to(&target, Draft::READABLE).map_err(at(&target))?;
@@ -209,7 +209,8 @@ impl LocalStore {
         let target = self.generations().join(&name);
         crate::draft::sync_file(file).map_err(at(file))?;
         fs::rename(file, &target).map_err(at(&target))?;
-        sync_dir(&self.generations())?;
+        let generations = self.generations();
+        sync_directory(&generations).map_err(at(&generations))?;
         self.set_on_demand(None)?;
         self.switch(old, name, manifest.built)?;
         Ok(manifest)
@@ -338,7 +339,7 @@ impl LocalStore {
             fs::rename(&fresh, &path)
         };
         write().map_err(at(&path))?;
-        sync_dir(&self.dir)
+        sync_directory(&self.dir).map_err(at(&self.dir))
     }
 
     /// Deletes the files that neither the current nor the previous generation uses. Readers that
@@ -397,8 +398,4 @@ fn file_name(manifest: &Manifest, extension: &str) -> String {
 fn at(path: &Path) -> impl Fn(io::Error) -> StoreError + use<> {
     let path = path.to_owned();
     move |source| StoreError::Io { path: path.clone(), source }
-}
-
-fn sync_dir(dir: &Path) -> Result<(), StoreError> {
-    crate::draft::sync_directory(dir).map_err(at(dir))
 }

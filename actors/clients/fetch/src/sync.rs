@@ -16,6 +16,7 @@ use kedge_artifact::advisory::Scope;
 use kedge_feeds::dataset::{BuildError, Dataset, DatasetError, Entry, MissingInput};
 use kedge_feeds::trusted_root::VerifiedRoot;
 use kedge_feeds::{SOURCES, Source};
+use kedge_task::try_blocking;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -131,7 +132,7 @@ impl FeedSync {
         let mut previous_id = None;
         if let Some(previous) = previous {
             let output = options.output.clone();
-            match blocking(move || segment::of_generation(&previous, &output)).await? {
+            match try_blocking(move || segment::of_generation(&previous, &output), stopped).await? {
                 Ok(entries) => {
                     let before = Dataset::assemble(entries, previous_missing.clone(), options.now)?;
                     previous_id = Some(before.manifest().generation.clone());
@@ -288,9 +289,7 @@ pub(crate) fn check_names(options: &Options) -> Result<(), SyncError> {
     Err(SyncError::UnknownDriver { name: name.clone(), known: known.join(", ") })
 }
 
-pub(crate) async fn blocking<T: Send + 'static>(
-    work: impl FnOnce() -> Result<T, SyncError> + Send + 'static,
-) -> Result<T, SyncError> {
-    let result = kedge_task::spawn_blocking(work).await;
-    result.map_err(|error| SyncError::Stopped(error.to_string()))?
+/// Converts the panic or cancellation of blocking work to an error.
+pub(crate) fn stopped(error: tokio::task::JoinError) -> SyncError {
+    SyncError::Stopped(error.to_string())
 }

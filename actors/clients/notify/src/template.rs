@@ -2,6 +2,7 @@
 
 use crate::limits::{RESPONSE_CHARS_MAX, TEMPLATE_FUEL, TEXT_BYTES_MAX};
 use crate::message::Message;
+use kedge_artifact::text::escape_markup;
 use minijinja::syntax::SyntaxConfig;
 use minijinja::value::{Serde, Value};
 use minijinja::{Environment, Error, ErrorKind, UndefinedBehavior};
@@ -34,13 +35,16 @@ impl Markup {
     /// Escapes text so that it is displayed literally.
     pub(crate) fn escape(self, text: &str) -> String {
         let line = text.chars().map(|c| if c.is_control() { ' ' } else { c });
+        if self == Self::Html {
+            return escape_markup(&line.collect::<String>());
+        }
+
         let mut escaped = String::with_capacity(text.len());
         for c in line {
             match (self, c) {
-                (Self::Html | Self::Slack, '&') => escaped.push_str("&amp;"),
-                (Self::Html | Self::Slack, '<') => escaped.push_str("&lt;"),
-                (Self::Html | Self::Slack, '>') => escaped.push_str("&gt;"),
-                (Self::Html, '"') => escaped.push_str("&quot;"),
+                (Self::Slack, '&') => escaped.push_str("&amp;"),
+                (Self::Slack, '<') => escaped.push_str("&lt;"),
+                (Self::Slack, '>') => escaped.push_str("&gt;"),
                 (
                     Self::Markdown,
                     '\\' | '`' | '*' | '_' | '[' | ']' | '<' | '>' | '#' | '|' | '~',

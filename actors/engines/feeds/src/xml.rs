@@ -6,6 +6,7 @@
 
 use crate::limits;
 use crate::parse::ParseError;
+use quick_xml::escape::resolve_xml_entity;
 use quick_xml::events::{BytesStart, Event};
 use quick_xml::{Reader, XmlVersion};
 use std::cell::Cell;
@@ -175,7 +176,8 @@ fn piece(event: &Event<'_>, want: DecodeMode) -> Result<Piece, ParseError> {
         Event::GeneralRef(reference) if text => {
             let known = match reference.resolve_char_ref().map_err(malformed)? {
                 Some(c) => Some(c),
-                None => predefined(&reference.xml10_content()),
+                None => resolve_xml_entity(&reference.xml10_content())
+                    .and_then(|text| text.chars().next()),
             };
             Piece::Text(
                 known.ok_or_else(|| format_error("custom XML entities are not allowed"))?.into(),
@@ -199,17 +201,6 @@ fn open(start: &BytesStart<'_>, empty: bool) -> Result<Element, ParseError> {
     }
     let name = start.local_name().as_ref().to_owned();
     Ok(Element { name, attributes, empty })
-}
-
-const fn predefined(name: &str) -> Option<char> {
-    match name.as_bytes() {
-        b"lt" => Some('<'),
-        b"gt" => Some('>'),
-        b"amp" => Some('&'),
-        b"apos" => Some('\''),
-        b"quot" => Some('"'),
-        _ => None,
-    }
 }
 
 fn malformed(error: impl std::fmt::Display) -> ParseError {

@@ -3,6 +3,7 @@
 use crate::format::Encoder;
 use crate::table::{Cell, Head};
 use crate::totals::Totals;
+use kedge_artifact::text::escape_markup;
 
 const STYLE: &str = "\
 :root{color-scheme:light dark}
@@ -31,18 +32,7 @@ pub(crate) struct Html {
 }
 
 fn escape(text: &str) -> String {
-    let mut safe = String::with_capacity(text.len());
-    for c in text.chars() {
-        match c {
-            '&' => safe.push_str("&amp;"),
-            '<' => safe.push_str("&lt;"),
-            '>' => safe.push_str("&gt;"),
-            '"' => safe.push_str("&quot;"),
-            '\'' => safe.push_str("&#39;"),
-            _ => safe.push(c),
-        }
-    }
-    safe
+    escape_markup(text).replace('\'', "&#39;")
 }
 
 /// Escapes a long value, and marks the places other than spaces where it may wrap.

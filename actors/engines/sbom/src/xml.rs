@@ -5,6 +5,7 @@
 
 use crate::SbomError;
 use crate::limits::{SBOM_TEXT_BYTES_MAX, SBOM_XML_DEPTH_MAX};
+use quick_xml::escape::resolve_xml_entity;
 use quick_xml::events::{BytesStart, Event};
 use quick_xml::{Reader, XmlVersion};
 
@@ -131,7 +132,8 @@ impl<'a> Xml<'a> {
                 Event::GeneralRef(reference) => {
                     let known = match reference.resolve_char_ref().map_err(malformed)? {
                         Some(c) => Some(c),
-                        None => predefined(&reference.xml10_content()),
+                        None => resolve_xml_entity(&reference.xml10_content())
+                            .and_then(|text| text.chars().next()),
                     };
                     out.push(known.ok_or_else(|| refused("custom XML entities are not allowed"))?);
                 }
@@ -173,17 +175,6 @@ impl<'a> Xml<'a> {
         }
         self.depth -= usize::from(!element.empty);
         Ok(())
-    }
-}
-
-const fn predefined(name: &str) -> Option<char> {
-    match name.as_bytes() {
-        b"lt" => Some('<'),
-        b"gt" => Some('>'),
-        b"amp" => Some('&'),
-        b"apos" => Some('\''),
-        b"quot" => Some('"'),
-        _ => None,
     }
 }
 

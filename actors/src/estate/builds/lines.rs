@@ -196,8 +196,7 @@ fn matches(patterns: &[String], repository: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    const HOUR_MS: i64 = 3_600_000;
+    use kedge_artifact::time::HOUR_MS;
 
     /// Each text has the tags of one build. The builds are an hour apart.
     fn replaced_with(texts: &[&str], change: impl Fn(usize, &mut Build<'_>)) -> Vec<usize> {

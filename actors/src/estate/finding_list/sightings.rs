@@ -240,7 +240,7 @@ mod tests {
     use super::*;
     use kedge_artifact::advisory::SeverityRank;
     use kedge_artifact::package::PackageKind;
-    use kedge_model::triage::DAY_MS;
+    use kedge_artifact::time::DAY_MS;
 
     fn day(day: i64) -> Timestamp {
         Timestamp((20_000 + day) * DAY_MS)

@@ -101,8 +101,7 @@ pub(super) fn publish(temporary: &Path, target: &Path) -> Result<(), SnapshotErr
     fs::rename(temporary, target).map_err(SnapshotError::io("rename snapshot to", target))?;
     failpoint("snapshot::after_rename").map_err(SnapshotError::io("rename snapshot to", target))?;
     let folder = target.parent().expect("a snapshot path has a parent directory");
-    File::open(folder)
-        .and_then(|folder| folder.sync_all())
+    kedge_storage::sync_dir(folder)
         .map_err(SnapshotError::io("sync the directory of snapshot", target))
 }
 

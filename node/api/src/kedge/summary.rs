@@ -6,9 +6,8 @@ use crate::anchore::search::LookedAt;
 use crate::kedge::finding_list::FindingPage;
 use crate::routes::Access::InAccount;
 use crate::routes::ApiFamily;
-use kedge_artifact::time::Timestamp;
+use kedge_artifact::time::{DAY_MS, Timestamp};
 use kedge_model::permission::Permission;
-use kedge_model::triage::DAY_MS;
 use serde::{Deserialize, Serialize};
 #[cfg(test)]
 use utoipa::ToSchema;

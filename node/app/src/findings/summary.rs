@@ -12,14 +12,12 @@ use kedge_api::kedge::summary::FindingChanges;
 use kedge_api::kedge::summary::{
     AnalysisCounts, DayList, DaySummary, GetSummary, ListDays, Operations, Summary, VerdictCounts,
 };
-use kedge_artifact::time::Timestamp;
+use kedge_artifact::time::{DAY_MS, Timestamp};
 use kedge_model::day::Day;
 use kedge_model::evaluation::Action;
 use kedge_model::image::AnalysisState;
 use kedge_model::ledger::Movement;
 use kedge_model::tokens::AccountName;
-
-const DAY_MS: i64 = 86_400_000;
 
 pub(crate) fn handlers() -> Handlers<Operations> {
     Handlers::new().add(get_summary).add(list_days)

@@ -4,7 +4,7 @@
 use crate::Context;
 use crate::error::AppError;
 use crate::limits::{DEAD_LETTER_WARNING_DAYS, EXPIRY_WARNING_DAYS, WARNINGS_CACHE_TTL};
-use kedge_artifact::time::Timestamp;
+use kedge_artifact::time::{DAY_MS, Timestamp};
 use kedge_cluster::Handle;
 use kedge_identity::certificates::{expiry_ms, pem_expiries_ms};
 use kedge_model::account::AccountState;
@@ -17,8 +17,6 @@ use kedge_state::{account, authority, clock, key, notification, provider, reach,
 use parking_lot::Mutex;
 use std::sync::Arc;
 use tokio::time::Instant;
-
-const DAY_MS: i64 = 86_400_000;
 
 /// The expiry of the certificate that a node's REST API serves. Clones share the value.
 #[derive(Debug, Clone, Default)]

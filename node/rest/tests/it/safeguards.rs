@@ -4,7 +4,7 @@ use crate::world::{ADMIN, ALICE, World};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use kedge_api::kedge::audit::{AuditCheckpoint, AuditExportPage};
-use kedge_artifact::time::Timestamp;
+use kedge_artifact::time::{DAY_MS, Timestamp};
 use kedge_model::audit::{self, Attempt, Origin};
 use kedge_model::command::{Command, Response, entities};
 use kedge_model::report::{self, Definition};
@@ -13,8 +13,6 @@ use ring::signature::{ED25519, UnparsedPublicKey};
 use serde_json::{Value, json};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
-
-const DAY_MS: i64 = 86_400_000;
 
 async fn propose(world: &World, command: Command) -> Response {
     world.app.system().handle().propose(Caller::Node(NodeId(1)), command).await.unwrap()

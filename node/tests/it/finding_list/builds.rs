@@ -3,12 +3,12 @@
 use super::fixture::{Fixture, column, delete, get, post, put, text, with_python};
 use super::github::FakeGitHub;
 use super::{DJANGO, REQUESTS};
+use kedge_artifact::time::DAY_MS;
 use kedge_state::ledger;
 use kedge_testkit::image::ImageBuilder;
 use kedge_testkit::node::Client;
 use serde_json::{Value, json};
 
-const DAY_MS: i64 = 86_400_000;
 const FIXED_DJANGO: (&str, &str) = ("django", "3.2.5");
 /// Has two high findings.
 const OLD_DJANGO: (&str, &str) = ("django", "3.2.1");

@@ -5,14 +5,12 @@ use super::world::{
     SOURCE_REPOSITORY, Scope, TAGS, Waiver,
 };
 use super::{Scenario, documents, text};
-use kedge_artifact::time::Timestamp;
+use kedge_artifact::time::{HOUR_MS, Timestamp};
 use reqwest::Method;
 use serde_json::json;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::SystemTime;
-
-const HOUR_MS: i64 = 3_600_000;
 
 #[derive(Debug, Clone, Copy)]
 enum Change {

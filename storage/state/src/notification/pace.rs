@@ -1,12 +1,8 @@
 //! Message scheduling: digests, quiet hours, daily limits and retry backoff.
 
-use kedge_artifact::time::Timestamp;
+use kedge_artifact::time::{DAY_MS, HOUR_MS, MINUTE_MS, Timestamp};
 use kedge_model::limits::DELIVERIES_UNSENT_MAX;
 use kedge_model::notification::{EndpointState, Pace, Rhythm};
-
-const MINUTE_MS: i64 = 60_000;
-const HOUR_MS: i64 = 60 * MINUTE_MS;
-pub(super) const DAY_MS: i64 = 24 * HOUR_MS;
 
 /// 1970-01-01 was a Thursday: the first Monday came four days later.
 const FIRST_MONDAY_MS: i64 = 4 * DAY_MS;

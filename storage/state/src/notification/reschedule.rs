@@ -4,17 +4,17 @@
 //! therefore only sends messages earlier, and deletes nothing.
 
 use super::route::move_to;
-use super::{key, pace, query};
+use super::{key, query};
 use crate::apply::{Result, Work};
 use crate::clock::is_future;
 use crate::row::{self, StateError};
-use kedge_artifact::time::Timestamp;
+use kedge_artifact::time::{DAY_MS, Timestamp};
 use kedge_model::limits::PAGE_ROWS_MAX;
 use kedge_model::notification::{Delivery, DeliveryState, EndpointState};
 use kedge_storage::kv::{View, prefix_end};
 
 /// The longest regular wait: a weekly digest that falls into quiet hours.
-const WAIT_MS_MAX: i64 = 8 * pace::DAY_MS;
+const WAIT_MS_MAX: i64 = 8 * DAY_MS;
 
 /// Finds the items that were scheduled while the clock was ahead, and makes them due now. Returns
 /// the number of changed rows.
@@ -28,7 +28,7 @@ fn endpoints(work: &mut Work<'_, '_>) -> Result<u64> {
         row::page::<EndpointState>(&work.txn, key::states(), None, usize::MAX)?
     {
         let is_answer_ahead = state.last.as_ref().is_some_and(|last| is_future(last.at, now));
-        let is_too_long = is_future(state.rests_until, now.plus_ms(pace::DAY_MS));
+        let is_too_long = is_future(state.rests_until, now.plus_ms(DAY_MS));
         if is_too_long || (is_answer_ahead && is_future(state.rests_until, now)) {
             state.rests_until = Timestamp(0);
             work.txn.put(place, row::encode(&state)?).map_err(StateError::from)?;

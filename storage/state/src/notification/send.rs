@@ -5,7 +5,7 @@ use super::{dropped, incident, key, not_found, pace, query};
 use crate::apply::{Result, Work, cut, reject};
 use crate::event::{self, Draft};
 use crate::row::{self, at};
-use kedge_artifact::time::Timestamp;
+use kedge_artifact::time::{DAY_MS, Timestamp};
 use kedge_model::event::EventLevel;
 use kedge_model::limits::{
     DELIVERIES_KEPT_MAX, DELIVERIES_OF_ENDPOINT_MAX, DELIVERIES_TAKEN_MAX, ERROR_BYTES_MAX,
@@ -29,13 +29,13 @@ const OWN_EVENTS: &str = "user.notification.";
 const COUNTER: &str = "deliveries";
 
 /// How long delivery is retried.
-const TRIED_MS: i64 = 2 * pace::DAY_MS;
+const TRIED_MS: i64 = 2 * DAY_MS;
 
 /// Consecutive failures after which an endpoint counts as broken and is backed off.
 const FAILURES_MAX: u32 = 3;
 
 /// Longest backoff that a receiver may request.
-const PAUSE_MS_MAX: i64 = pace::DAY_MS;
+const PAUSE_MS_MAX: i64 = DAY_MS;
 
 /// Delay before rechecking a message whose endpoint is disabled.
 const OFF_MS: i64 = 5 * 60_000;

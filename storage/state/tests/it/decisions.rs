@@ -5,14 +5,14 @@ use crate::world::{World, node, user};
 use kedge_artifact::advisory::SeverityRank;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::package::PackageKind;
-use kedge_artifact::time::Timestamp;
+use kedge_artifact::time::{DAY_MS, Timestamp};
 use kedge_model::command::Command;
 use kedge_model::decision::{Action, Change, Create, Decision, Scope, Status, Summary, Terms};
 use kedge_model::first_seen::{self, FindingKey, Sighting, Update, Urgency};
 use kedge_model::rejection::RejectionCode;
 use kedge_model::team::{self, Team, TeamRule};
 use kedge_model::tokens::Caller;
-use kedge_model::triage::{self, DAY_MS, LEVEL, Settings};
+use kedge_model::triage::{self, LEVEL, Settings};
 use kedge_state::{decision, event};
 
 pub(crate) fn ann() -> Caller {

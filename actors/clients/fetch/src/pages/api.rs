@@ -275,8 +275,8 @@ pub(super) fn read(paging: Paging, cursor: &str, bytes: &[u8]) -> Result<PageRes
 #[cfg(test)]
 mod tests {
     use super::*;
+    use kedge_artifact::time::DAY_MS;
 
-    const DAY_MS: i64 = 86_400_000;
     const NVD: Paging = Paging::Nvd { path: "cves/2.0" };
     const BODHI: Paging = Paging::Bodhi { path: "updates/?status=stable&active_releases=true" };
     const GITHUB: Paging = Paging::GitHub { path: "graphql", query: "query{x}" };

@@ -5,12 +5,13 @@ use crate::draft::Draft;
 use crate::file::{open_segment, segment_name};
 use crate::options::Options;
 use crate::outcome::{DriverResult, DriverState, SyncOutcome};
-use crate::sync::{SyncError, blocking, check_names, segment};
+use crate::sync::{SyncError, check_names, segment, stopped};
 use kedge_feeds::dataset::{
     Dataset, Entry, InputManifest, Manifest, MissingInput, RETIRED, Segment, SegmentFile,
 };
 use kedge_feeds::source::Documents;
 use kedge_feeds::{SOURCES, Source};
+use kedge_task::try_blocking;
 use std::io::Write;
 use std::sync::Arc;
 
@@ -34,7 +35,7 @@ pub async fn pull(
         let entries = segment::of_generation(&previous, &output)?.unwrap_or_default();
         Ok(entries.into_iter().filter(|entry| entry.segment.verify().is_ok()).collect())
     };
-    let mut entries: Vec<Entry> = blocking(intact).await?;
+    let mut entries: Vec<Entry> = try_blocking(intact, stopped).await?;
     let before = Dataset::assemble(entries.clone(), missing.clone(), options.now)?;
     let mut drivers = Vec::new();
     for source in SOURCES {
@@ -156,7 +157,7 @@ impl Pull<'_> {
 
     async fn store(&self, file: SegmentFile, bytes: Vec<u8>) -> Result<Arc<Segment>, SyncError> {
         let directory = self.options.output.clone();
-        blocking(move || {
+        let store = move || {
             let path = directory.join(segment_name(&file));
             let write = || {
                 std::fs::create_dir_all(&directory)?;
@@ -166,7 +167,8 @@ impl Pull<'_> {
             };
             write().map_err(|source| SyncError::Output { path: path.clone(), source })?;
             Ok(Arc::new(open_segment(&path)?))
-        })
-        .await
+        };
+
+        try_blocking(store, stopped).await
     }
 }

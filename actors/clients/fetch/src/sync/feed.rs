@@ -1,7 +1,7 @@
 //! The sync of one feed.
 
 use super::segment::{self, Job};
-use super::{FeedSync, SyncError, blocking};
+use super::{FeedSync, SyncError, stopped};
 use crate::fetcher::{self, FetchResult, Request};
 use crate::http::{Http, RequestStats};
 use crate::limits::PARALLEL;
@@ -14,6 +14,7 @@ use kedge_feeds::dataset::{Entry, InputManifest, MissingInput, NORMALIZER_VERSIO
 use kedge_feeds::source::{
     AMAZON_EXTRAS, Documents, Format, GO_ADVISORIES, NVD_LOOKUPS, single_release,
 };
+use kedge_task::try_blocking;
 use std::sync::Arc;
 
 /// The result of a document, and its entry if that is not in the generation yet.
@@ -152,7 +153,7 @@ impl FeedSync {
         let entries: Vec<Entry> = self.state.lock().of_feed(source.name).cloned().collect();
         let verify = |entry: Entry| (entry.segment.verify().err(), entry);
         let verified: Vec<_> =
-            blocking(move || Ok(entries.into_iter().map(verify).collect())).await?;
+            try_blocking(move || Ok(entries.into_iter().map(verify).collect()), stopped).await?;
         let (mut state, mut intact) = (self.state.lock(), Vec::new());
         for (damage, entry) in verified {
             let Some(damage) = damage else {
@@ -234,7 +235,7 @@ impl FeedSync {
                     Some(_) => None,
                     None => self.parser(source, &document).await,
                 };
-                let built = blocking(move || job.run()).await?;
+                let built = try_blocking(move || job.run(), stopped).await?;
                 built.map(Some).map_err(|reason| format!("{location}: {reason}"))
             }
             Ok(None) if kept => Err(format!("{location}: document no longer exists")),
@@ -296,7 +297,8 @@ impl FeedSync {
         }
         if source.keeps_retired && is_compiled {
             let output = self.options.output.clone();
-            entries = blocking(move || segment::with_retired(entries, old, &output)).await?;
+            entries =
+                try_blocking(move || segment::with_retired(entries, old, &output), stopped).await?;
         }
         drop_superseded(source, &documents, &mut entries);
 

@@ -5,6 +5,7 @@ use crate::support::{
     PYPI, TRACKER, TestDir, distro, ecosystem, opened, osv_zip, reason, run, state, testdata,
 };
 use kedge_artifact::advisory::{AdvisorySource, Scope};
+use kedge_artifact::time::HOUR_MS;
 use kedge_feeds::dataset::{apply_difference, write_difference};
 use kedge_fetch::{DriverState, LocalStore, OnDemand, open_file, segment_name, sync};
 use std::collections::BTreeMap;
@@ -145,7 +146,6 @@ async fn a_release_is_not_covered_until_all_its_documents_have_arrived() {
 
 #[tokio::test]
 async fn a_scan_fetches_only_what_is_needed_and_stale() {
-    const HOUR_MS: i64 = 3_600_000;
     let place = TestDir::with_mirror();
     place.put("secdb.alpinelinux.org/index.html", b"v3.18/ v3.19/");
     let server = Server::files(&place.path("mirror")).await;

@@ -3,6 +3,7 @@
 use crate::server::{Reply, Server, file};
 use crate::support::{TestDir, distro, opened, reason, run, state, testdata};
 use kedge_artifact::advisory::AdvisorySource;
+use kedge_artifact::time::DAY_MS;
 use kedge_fetch::{DriverState, Options, SyncOutcome};
 use sha2::{Digest, Sha256};
 
@@ -10,7 +11,6 @@ pub(crate) const SUSE: &str = "ftp.suse.com/pub/projects/security/oval";
 const PHOTON: &str = "packages.broadcom.com/photon/photon_cve_metadata";
 const AZURE: &str = "raw.githubusercontent.com/microsoft/AzureLinuxVulnerabilityData/main";
 const AMAZON: &str = "cdn.amazonlinux.com";
-const DAY_MS: i64 = 86_400_000;
 
 pub(crate) fn options(place: &TestDir, feeds: &[&str], day: i64) -> Options {
     let mut options = place.options((20_000 + day) * DAY_MS);

@@ -124,10 +124,7 @@ pub(crate) async fn blocking<T: Send + 'static>(
     place: &str,
     work: impl FnOnce() -> Result<T, TargetError> + Send + 'static,
 ) -> Result<T, TargetError> {
-    match kedge_task::spawn_blocking(work).await {
-        Ok(done) => done,
-        Err(error) => Err(panicked(place, error)),
-    }
+    kedge_task::try_blocking(work, |error| panicked(place, error)).await
 }
 
 /// Converts a worker's panic into an error with its location, so that only this analysis fails.

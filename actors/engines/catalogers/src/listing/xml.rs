@@ -5,6 +5,7 @@
 
 use super::limits::{XML_ATTRIBUTES_MAX, XML_ELEMENTS_MAX, XML_NESTING_MAX};
 use quick_xml::XmlVersion;
+use quick_xml::escape::resolve_xml_entity;
 use quick_xml::events::{BytesStart, Event};
 use quick_xml::reader::Reader;
 use std::borrow::Cow;
@@ -119,7 +120,8 @@ fn parse(text: &str, is_lenient: bool) -> Result<Element, String> {
             Event::GeneralRef(reference) => {
                 let character = match reference.resolve_char_ref() {
                     Ok(Some(character)) => Some(character),
-                    Ok(None) => predefined(&reference.xml10_content()),
+                    Ok(None) => resolve_xml_entity(&reference.xml10_content())
+                        .and_then(|text| text.chars().next()),
                     Err(_) => None,
                 };
                 let name = reference.xml10_content();
@@ -143,17 +145,6 @@ fn push(open: &mut [Element], piece: &str) {
     if let Some(element) = open.last_mut() {
         element.text.push_str(piece);
     }
-}
-
-fn predefined(name: &str) -> Option<char> {
-    Some(match name {
-        "lt" => '<',
-        "gt" => '>',
-        "amp" => '&',
-        "apos" => '\'',
-        "quot" => '"',
-        _ => return None,
-    })
 }
 
 fn element(start: &BytesStart<'_>) -> Result<Element, String> {

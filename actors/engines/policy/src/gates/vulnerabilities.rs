@@ -9,7 +9,7 @@ use crate::items::Items;
 use kedge_artifact::advisory::FixState;
 use kedge_artifact::finding::{Coverage, Finding, Matches};
 use kedge_artifact::package::PackageKind;
-use kedge_artifact::time::Timestamp;
+use kedge_artifact::time::{DAY_MS, Timestamp};
 use std::collections::HashMap;
 
 pub const GATE: Gate = Gate {
@@ -98,7 +98,6 @@ fn vendor_only(rule: &Rule<'_>) -> bool {
 
 /// Returns true if `since` is more than `days` days before the evaluation time.
 pub(super) fn older(rule: &Rule<'_>, since: Timestamp, days: i64) -> bool {
-    const DAY_MS: i64 = 86_400_000;
     let end = since.0.saturating_add(days.saturating_mul(DAY_MS));
     rule.clock.has_reached(Timestamp(end.saturating_add(1)))
 }

@@ -2,13 +2,11 @@
 
 use crate::common::{Image, NOW, image, policy, read, rule};
 use kedge_artifact::finding::Finding;
-use kedge_artifact::time::Timestamp;
+use kedge_artifact::time::{DAY_MS, Timestamp};
 use kedge_policy::earlier::required_version;
 use kedge_policy::facts::FindingHistory;
 use kedge_policy::{Action, Policy, evaluate};
 use serde_json::Value;
-
-const DAY_MS: i64 = 86_400_000;
 
 fn now() -> Timestamp {
     NOW.parse().expect("a valid time")

@@ -4,6 +4,7 @@
 use super::{Entry, Report, advice, package, total};
 use crate::output::table::plain;
 use kedge_artifact::finding::display_id;
+use kedge_artifact::text::escape_markup;
 use kedge_policy::evaluation::with_cve;
 use std::fmt::Write as _;
 
@@ -59,19 +60,7 @@ fn failed(finding: &Entry) -> String {
 
 /// Escapes text for an attribute or element, replacing characters that XML does not allow.
 fn escaped(text: &str) -> String {
-    let text = plain(text);
-    let mut out = String::with_capacity(text.len());
-    for c in text.chars() {
-        match c {
-            '&' => out.push_str("&amp;"),
-            '<' => out.push_str("&lt;"),
-            '>' => out.push_str("&gt;"),
-            '"' => out.push_str("&quot;"),
-            '\u{fffe}' | '\u{ffff}' => out.push('\u{fffd}'),
-            c => out.push(c),
-        }
-    }
-    out
+    escape_markup(&plain(text)).replace(['\u{fffe}', '\u{ffff}'], "\u{fffd}")
 }
 
 #[cfg(test)]

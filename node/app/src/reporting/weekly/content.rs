@@ -14,8 +14,8 @@ use kedge_api::kedge::summary::{DaySummary, FindingChanges, FindingCounts, updat
 use kedge_api::kedge::weekly_report::{
     LinkedCount, WeeklyFigure, WeeklyItem, WeeklyReport, WeeklyTeam,
 };
+use kedge_artifact::time::DAY_MS;
 use kedge_model::ledger::{Movement, OTHER_TEAMS};
-use kedge_model::triage::DAY_MS;
 use kedge_state::{build, triage};
 use std::cmp::Reverse;
 

@@ -4,9 +4,9 @@ use kedge_actors::feeds::age::FeedAge;
 use kedge_api::kedge::finding_list::{AssetCoverage, FindingRow};
 use kedge_api::kedge::summary::FindingChanges;
 use kedge_api::kedge::weekly_report::{FixTime, LinkedCount, WeeklyFigure, WeeklyItem};
-use kedge_artifact::time::Timestamp;
+use kedge_artifact::time::{DAY_MS, Timestamp};
 use kedge_model::team::NO_TEAM;
-use kedge_model::triage::{DAY_MS, Targets};
+use kedge_model::triage::Targets;
 
 const MONTHS: [&str; 12] =
     ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];

@@ -28,6 +28,7 @@ use kedge_api::anchore::inventory::{
     KubernetesNamespace, KubernetesNamespaces, KubernetesNode, KubernetesNodes, KubernetesPod,
     KubernetesPods, Operations, PostEcsInventory, PostKubernetesInventory,
 };
+use kedge_artifact::time::HOUR_MS;
 use kedge_model::inventory::AMEND_LEVEL;
 use kedge_model::inventory::{Change, Inventory, Runtime};
 use kedge_model::permission::Permission;
@@ -35,8 +36,6 @@ use kedge_state::inventory as state;
 use kedge_state::version;
 use serde::de::DeserializeOwned;
 use std::collections::{BTreeMap, BTreeSet};
-
-const HOUR_MS: i64 = 3_600_000;
 
 pub(crate) fn handlers() -> Handlers<Operations> {
     Handlers::new()

@@ -1,10 +1,10 @@
 //! Checks that turn the early warnings of [`crate::system::warnings`] into findings.
 
-use super::{DAY_MS, Facts, Level, Report};
+use super::{Facts, Level, Report};
 use crate::limits::{DEAD_LETTER_WARNING_DAYS, EXPIRY_WARNING_DAYS};
 use crate::system::support::NodeResponse;
 use crate::system::warnings::{Certificate, CertificateKind, expires_soon};
-use kedge_artifact::time::Timestamp;
+use kedge_artifact::time::{DAY_MS, Timestamp};
 
 /// The maximum number of keys or accounts that a finding lists.
 const LISTED_NAMES_MAX: usize = 5;

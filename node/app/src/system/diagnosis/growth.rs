@@ -1,8 +1,8 @@
 //! Forecasts when an account or an application will reach a limit.
 
-use super::{DAY_MS, Finding, Level};
+use super::{Finding, Level};
 use crate::limits::{FORECAST_DAYS, GROWTH_DAYS};
-use kedge_artifact::time::Timestamp;
+use kedge_artifact::time::{DAY_MS, Timestamp};
 use kedge_cluster::Handle;
 use kedge_model::limits::{APPLICATION_VERSIONS_MAX, EXCEPTIONS_MAX, SOURCES_MAX};
 use kedge_state::row::StateError;

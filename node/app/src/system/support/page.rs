@@ -3,6 +3,7 @@
 use super::subject::{LOG_FILE, RECORDS_FILE};
 use super::{Files, NodeResponse};
 use crate::system::diagnosis::{Finding, Level};
+use kedge_artifact::text::escape_markup;
 use kedge_artifact::time::Timestamp;
 use std::fmt::Write as _;
 
@@ -13,10 +14,6 @@ const STYLE: &str = "body{font:15px/1.5 system-ui,sans-serif;margin:2rem auto;ma
     pre{background:#f4f4f4;padding:.8rem;overflow:auto;max-height:30rem;font-size:12px}\
     td,th{text-align:left;padding:.3rem .8rem .3rem 0;vertical-align:top}\
     .fail{color:#a40000;font-weight:600}.warn{color:#8a5a00;font-weight:600}.ok{color:#1b6e1b}";
-
-fn escape(text: &str) -> String {
-    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
-}
 
 /// Renders the page. `subject` contains the records of the bundle's scan or job, if any.
 pub(super) fn write(
@@ -37,9 +34,9 @@ pub(super) fn write(
             "<tr><td class=\"{}\">{}</td><td>{}</td><td>{}<br><small>{}</small></td></tr>",
             finding.level.as_str(),
             finding.level.as_str(),
-            escape(finding.check),
-            escape(&finding.message),
-            escape(&finding.advice)
+            escape_markup(finding.check),
+            escape_markup(&finding.message),
+            escape_markup(&finding.advice)
         );
     }
     if findings.iter().all(|finding| finding.level == Level::Ok) {
@@ -51,14 +48,15 @@ pub(super) fn write(
          node.</p>",
     );
     if let Some(records) = subject {
-        let _ = write!(out, "<h2>{RECORDS_FILE}</h2><pre>{}</pre>", escape(records));
+        let _ = write!(out, "<h2>{RECORDS_FILE}</h2><pre>{}</pre>", escape_markup(records));
     }
     for node in nodes {
-        let _ = write!(out, "<h2>{} {}</h2>", node.node, escape(&node.name));
+        let _ = write!(out, "<h2>{} {}</h2>", node.node, escape_markup(&node.name));
         match &node.result {
             Ok(files) => files.iter().for_each(|(name, text)| write_file(&mut out, name, text)),
             Err(error) => {
-                let _ = write!(out, "<p class=\"fail\">did not respond: {}</p>", escape(error));
+                let _ =
+                    write!(out, "<p class=\"fail\">did not respond: {}</p>", escape_markup(error));
             }
         }
     }
@@ -72,9 +70,9 @@ fn write_file(out: &mut String, name: &str, text: &str) {
     let _ = write!(
         out,
         "<details{open}><summary>{}, {} lines</summary><pre>{}</pre></details>",
-        escape(name),
+        escape_markup(name),
         lines.len(),
-        escape(&last.join("\n"))
+        escape_markup(&last.join("\n"))
     );
 }
 
