@@ -105,14 +105,32 @@ pub fn functions(text: &str) -> Vec<Function<'_>> {
             let name = rest.split(|c: char| !c.is_alphanumeric() && c != '_').next().unwrap_or("");
             let item = &text[at..end_of_item(text, at)];
             if !name.is_empty() && item.ends_with('}') {
-                let code = item.lines().map(str::trim);
-                let lines = code.filter(|line| !line.is_empty() && !line.starts_with("//")).count();
-                found.push(Function { name, lines });
+                found.push(Function { name, lines: code_line_count(item) });
             }
         }
         at = next(text, at);
     }
     found
+}
+
+/// Counts the lines that contain something other than white space and comments.
+#[must_use]
+pub fn code_line_count(text: &str) -> usize {
+    let mut code = String::with_capacity(text.len());
+    let mut at = 0;
+    while at < text.len() {
+        let end = opaque(text, at).unwrap_or_else(|| next(text, at));
+        let token = &text[at..end];
+        if token.starts_with("//") || token.starts_with("/*") {
+            // Keep the line breaks, so that the code before and after a comment is not joined.
+            code.extend(token.matches('\n'));
+        } else {
+            code.push_str(token);
+        }
+        at = end;
+    }
+
+    code.lines().filter(|line| !line.trim().is_empty()).count()
 }
 
 /// Returns the plain string literals of `text` as written, with their quotes.
@@ -269,6 +287,30 @@ fn third() {}
     #[test]
     fn lines_of_code_are_counted() {
         let text = "fn a() {\n    // why\n\n    b();\n}\ntrait T { fn without_body(&self); }";
+        assert_eq!(functions(text), [Function { name: "a", lines: 3 }]);
+    }
+
+    #[test]
+    fn blank_lines_and_comments_are_not_counted() {
+        let text = "//! Header.\n\n/// Doc.\nconst A: u8 = 1; // Note.\n  \n/* One,\n   two. */\n";
+
+        assert_eq!(code_line_count(text), 1);
+    }
+
+    #[test]
+    fn code_on_both_sides_of_a_block_comment_is_counted() {
+        assert_eq!(code_line_count("a(); /* One,\ntwo,\nthree. */ b();"), 2);
+    }
+
+    #[test]
+    fn comment_markers_in_a_string_are_counted() {
+        assert_eq!(code_line_count("let a = \"\n// text\n/* text\n\";\nb();"), 5);
+    }
+
+    #[test]
+    fn block_comments_in_a_function_are_not_counted() {
+        let text = "fn a() {\n    /* One,\n       two. */\n    b();\n}";
+
         assert_eq!(functions(text), [Function { name: "a", lines: 3 }]);
     }
 

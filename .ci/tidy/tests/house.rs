@@ -1,6 +1,6 @@
 //! Checks dependencies, code size and other project rules.
 
-use kedge_tidy::source::{functions, product, sources};
+use kedge_tidy::source::{code_line_count, functions, product, sources};
 use kedge_tidy::{dependencies, files, package_name, relative, root, short};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -298,14 +298,14 @@ fn engines_depend_on_a_short_list() {
     assert_none(&broken);
 }
 
-/// Longer files must be split.
-const FILE_LINES_MAX: usize = 500;
+/// Files with more lines of code must be split. Blank lines, comments and tests do not count.
+const FILE_LINES_MAX: usize = 480;
 
 /// Functions should have about 60 lines of code, and must be split above this limit.
 const FUNCTION_LINES_MAX: usize = 80;
 
 /// Lines in `exceptions.txt`. Lower this when the list shrinks; never raise it.
-const EXCEPTIONS_MAX: usize = 6;
+const EXCEPTIONS_MAX: usize = 2;
 
 /// Parses the length exceptions: `path lines` or `path function lines`.
 fn exceptions() -> BTreeMap<String, usize> {
@@ -328,7 +328,10 @@ fn files_and_functions_are_short() {
     let mut check = |what: String, lines: usize, limit: usize| {
         let allowed = exceptions.remove(&what);
         if lines > allowed.unwrap_or(limit) {
-            broken.push(format!("{what}: {lines} lines, at most {}", allowed.unwrap_or(limit)));
+            broken.push(format!(
+                "{what}: {lines} lines of code, at most {}",
+                allowed.unwrap_or(limit)
+            ));
         } else if allowed.is_some() && lines <= limit {
             broken.push(format!("{what}: {lines} lines: remove it from .ci/tidy/exceptions.txt"));
         }
@@ -338,7 +341,7 @@ fn files_and_functions_are_short() {
             let what = format!("{} {}", source.name, function.name);
             check(what, function.lines, FUNCTION_LINES_MAX);
         }
-        check(source.name.clone(), source.text.lines().count(), FILE_LINES_MAX);
+        check(source.name.clone(), code_line_count(&source.text), FILE_LINES_MAX);
     }
     let gone = exceptions.keys().map(|what| format!(".ci/tidy/exceptions.txt: there is no {what}"));
     broken.extend(gone);
