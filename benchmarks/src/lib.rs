@@ -6,6 +6,7 @@
 //! minimum work of any scanner. The product does not depend on this crate. `floor` must not use the
 //! code that it is a baseline for, or the baseline would change with that code.
 
+#[cfg(feature = "programs")]
 pub mod feeds;
 pub mod layout;
 pub mod pack;

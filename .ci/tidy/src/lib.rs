@@ -1,4 +1,4 @@
-//! Project rules that the compiler cannot check. The rules run as the tests in `tests/`.
+//! Project rules that the compiler cannot check. The rules run as the tests in `tests/it/`.
 //!
 //! `source` is a minimal Rust parser for these rules, and `manual` parses the documentation.
 

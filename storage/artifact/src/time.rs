@@ -53,7 +53,7 @@ impl FromStr for Timestamp {
         // Feeds and clients also send plain dates and times without a zone; both mean UTC.
         let date_time: jiff::civil::DateTime =
             text.trim_end_matches('Z').parse().map_err(|_| bad())?;
-        let zoned = date_time.to_zoned(jiff::tz::TimeZone::UTC).map_err(|_| bad())?;
+        let zoned = date_time.to_zoned_datetime(jiff::tz::TimeZone::UTC).map_err(|_| bad())?;
         Ok(Self(zoned.timestamp().as_millisecond()))
     }
 }

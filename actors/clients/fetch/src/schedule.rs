@@ -137,7 +137,7 @@ impl Schedule {
         let Self::Cron(cron) = self else { return None };
         let time = jiff::Timestamp::from_millisecond(after.0).ok()?;
         let next = cron.find_next_occurrence(&Utc(TimeZone::UTC.to_datetime(time)), false).ok()?;
-        let next = next.0.to_zoned(TimeZone::UTC).ok()?;
+        let next = next.0.to_zoned_datetime(TimeZone::UTC).ok()?;
         Some(Timestamp(next.timestamp().as_millisecond()))
     }
 }

@@ -86,7 +86,7 @@ fn left<'a>(xml: &'a str, prefix: &str, stem: &str, now: SystemTime) -> Vec<(&'a
     let left = |text: &'a str| {
         let name = element(text, "Key")?.strip_prefix(prefix)?;
         let begun: jiff::Timestamp = element(text, "Initiated")?.parse().ok()?;
-        let age = now.duration_since(begun.into()).ok()?;
+        let age = now.duration_since(begun.try_into().ok()?).ok()?;
         let is_left = age > UPLOAD_AGE_MAX && name.starts_with(stem) && is_name(name);
         is_left.then_some((name, element(text, "UploadId")?))
     };
