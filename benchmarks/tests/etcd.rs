@@ -1,7 +1,8 @@
 //! Tests the etcd client against a real etcd cluster.
+//!
+//! Run with `cargo test -p kedge-benchmarks --features etcd --test etcd`.
 
 use std::path::Path;
-use std::process::Command;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -11,10 +12,12 @@ use kedge_rig::http::Http;
 #[tokio::test]
 async fn puts_are_confirmed_by_the_leader_of_three_members() {
     let program = Path::new("/usr/bin/etcd");
-    if Command::new(program).arg("--version").output().is_err() {
-        eprintln!("!!! SKIPPED: etcd is not installed (Debian: etcd-server)");
-        return;
-    }
+    assert!(
+        program.is_file(),
+        "{} is missing: install etcd (Debian: etcd-server)",
+        program.display()
+    );
+
     let dir = tempfile::tempdir().unwrap();
     let cluster = Etcd::start(program, dir.path(), 3).await.unwrap();
     let leader = cluster.leader().await.unwrap();

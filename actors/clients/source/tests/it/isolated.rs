@@ -10,6 +10,8 @@ use kedge_source::{
     AnalyzeOptions, ChildBudget, ImageSource, Isolation, NoCache, OciLayoutSource, Progress,
     TargetAnalysis, TargetError, analyze, quiet,
 };
+use seccompiler::{BpfProgram, SeccompAction, SeccompFilter};
+use std::collections::BTreeMap;
 use std::io::{Cursor, Read as _};
 use std::sync::Arc;
 use tokio::sync::mpsc;
@@ -17,11 +19,16 @@ use tokio::sync::mpsc;
 /// With this argument, the test binary runs as a child.
 const MARKER: &str = "this-process-is-an-analysis-child";
 
-/// Not a test: the entry point of child processes.
+/// This test is also the entry point of the child processes of all tests.
 #[test]
-fn child_entry() {
+fn a_child_has_resource_limits() {
     if std::env::args().any(|argument| argument == MARKER) {
         let _ = child::run_with(read);
+    } else {
+        let runtime = tokio::runtime::Runtime::new().unwrap();
+        let sandbox = runtime.block_on(isolation(ChildBudget::default()).probe()).unwrap();
+
+        assert!(sandbox.rlimits);
     }
 }
 
@@ -55,7 +62,8 @@ fn read(mut layer: ChildLayer) -> Result<LayerFacts, LayerError> {
 }
 
 fn isolation(budget: ChildBudget) -> Isolation {
-    Isolation::this_program(&["--exact", "isolated::child_entry", "--skip", MARKER], budget)
+    let entry_point = "isolated::a_child_has_resource_limits";
+    Isolation::this_program(&["--exact", entry_point, "--skip", MARKER], budget)
 }
 
 pub(crate) fn isolated(budget: ChildBudget) -> AnalyzeOptions {
@@ -132,14 +140,34 @@ purl = "pkg:generic/acmed"
     assert_eq!(documents[0], documents[1]);
 }
 
+/// Returns true if the kernel accepts a seccomp filter. A container may disable the feature.
+fn kernel_has_seccomp() -> bool {
+    let architecture = std::env::consts::ARCH.try_into().unwrap();
+    let allow_all = SeccompFilter::new(
+        BTreeMap::new(),
+        SeccompAction::Allow,
+        SeccompAction::Trap,
+        architecture,
+    );
+    let program = BpfProgram::try_from(allow_all.unwrap()).unwrap();
+
+    // A filter is permanent, and applies only to the thread that installs it.
+    std::thread::spawn(move || seccompiler::apply_filter(&program).is_ok()).join().unwrap()
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_kernel_holds_a_child() {
+async fn seccomp_is_enforced_or_reported_as_unavailable() {
     let sandbox = isolation(ChildBudget::default()).probe().await.unwrap();
-    assert!(sandbox.rlimits);
-    // Every supported kernel has seccomp, but a container may disable it.
-    if !sandbox.seccomp {
-        return;
+
+    if kernel_has_seccomp() {
+        assert!(sandbox.seccomp, "the kernel has seccomp, but the child installed no filter");
+        assert_system_calls_are_filtered().await;
+    } else {
+        assert!(!sandbox.seccomp, "the kernel has no seccomp, but the child reports a filter");
     }
+}
+
+async fn assert_system_calls_are_filtered() {
     for (word, what) in [("open", "not implemented"), ("create", "not implemented")] {
         let error = fate(word, ChildBudget::default()).await;
         assert_eq!(error.code(), "internal_error");
