@@ -2,8 +2,8 @@
 # All checks of a change, in the order in which they are likely to fail. What a developer runs
 # before handing a change in, and what .ci/run runs after it has installed what is missing.
 #
-# usage: check.sh [--strict] [STEP]…   by default: format tests failpoints end-to-end documents browser sign-on
-#                                      notifications python lints deny. nightly.sh runs docs and packages.
+# usage: check.sh [--strict] [STEP]…   by default: format tests etcd failpoints end-to-end documents browser
+#                                      sign-on notifications python lints deny. nightly.sh runs docs and packages.
 #        check.sh --tools [STEP]…      prints the prerequisites of the steps
 # env:   CI_BUDGET_S                   the whole run should take less; only a warning (1800)
 # exit:  1 if a step failed. With --strict, 75 if no step failed but a check was skipped. The advisories of
@@ -26,6 +26,7 @@ declare -A required=(
   [format]=''
   [tests]=''
   [failpoints]=''
+  [etcd]='/usr/bin/etcd'
   [end-to-end]='docker-registry skopeo jq curl htpasswd python3'
   [documents]='python3-venv jq'
   [browser]='chromium chromedriver docker-registry skopeo jq curl python3-venv'
@@ -38,8 +39,8 @@ declare -A required=(
   [packages]='dpkg rpm skopeo openssl jq unshare python3-venv objcopy docker-registry curl'
 )
 # Without these tools, a step runs but omits some of its checks.
-declare -A optional=([tests]=/usr/bin/etcd [documents]='go rpmbuild trivy' [browser]=npm [lints]=shellcheck)
-default_steps=(format tests failpoints end-to-end documents browser sign-on notifications python lints deny)
+declare -A optional=([documents]='go rpmbuild trivy' [browser]=npm [lints]=shellcheck)
+default_steps=(format tests etcd failpoints end-to-end documents browser sign-on notifications python lints deny)
 
 mode=
 case ${1:-} in --strict | --tools) mode=$1 && shift ;; esac
@@ -74,6 +75,8 @@ check_format() { cargo fmt --all --check; }
 
 check_tests() { cargo test --workspace --locked --no-fail-fast --quiet; }
 
+check_etcd() { cargo test --workspace --locked --quiet --features kedge-benchmarks/etcd --test etcd; }
+
 # The whole workspace is named so that dependencies keep the features of the step before, and only
 # the crate with the fail points is built again.
 check_failpoints() {
@@ -99,7 +102,8 @@ check_python() {
 }
 
 check_lints() {
-  cargo clippy --workspace --all-targets --locked --quiet --keep-going -- -D warnings
+  cargo clippy --workspace --all-targets --locked --quiet --keep-going \
+    --features kedge-benchmarks/programs,kedge-benchmarks/etcd -- -D warnings
   if have_tool shellcheck; then
     shellcheck -x -P SCRIPTDIR .ci/run .ci/*.sh .ci/{anchorectl,packages,recipes,sign-on}/*.sh benchmarks/*.sh \
       benchmarks/images/*.sh fuzz/run.sh node/package/install cli/pipelines/scan.sh
@@ -164,8 +168,8 @@ run_step() { # STEP
 
 # Sums the closing lines of the test binaries.
 count_tests() {
-  # One of the two is missing when its step was not asked for.
-  { cat "$logs/tests" "$logs/failpoints" 2>/dev/null || true; } | awk '
+  # A log is missing when its step was not asked for.
+  { cat "$logs"/{tests,etcd,failpoints} 2>/dev/null || true; } | awk '
     /^test result:/ { for (i = 1; i <= NF; i++) {
       if ($i ~ /^passed/) passed += $(i - 1)
       if ($i ~ /^failed/) failed += $(i - 1)
@@ -182,7 +186,7 @@ touch "$logs"/{skipped,failed,incomplete,durations}
 if [ $# -gt 0 ]; then
   run_steps "$@"
 else
-  run_steps format tests failpoints
+  run_steps format tests etcd failpoints
   # These steps compile nothing and use about one core each, so two of them run at a time.
   run_steps end-to-end documents sign-on notifications >"$logs/background" 2>&1 &
   background=$!

@@ -92,7 +92,7 @@ for_each_part() { # FUNCTION
   $part analyses 'packages images' "$registry" dist benchmarks/analyses.sh "$dir/images" 50
 
   # One release build with assertions.
-  $part properties '' /usr/bin/etcd release_test PROPTEST_CASES="${CASES:-20000}" --workspace --no-fail-fast
+  $part properties '' '' release_test PROPTEST_CASES="${CASES:-20000}" --workspace --no-fail-fast
   $part model '' '' model 1 0..1000 20
   $part model-cluster '' '' model 3 1000..1030 100
   $part simulation '' '' simulate "${SEEDS:-1000..3000}"
@@ -123,7 +123,7 @@ debug() { # COMMAND…
 # Without these variables, each script would build the whole workspace with the dist profile.
 with_test_programs() { # COMMAND…
   local programs
-  cargo build --release --locked --quiet -p kedge-benchmarks --bin prove --bin mkimage --bin floor
+  cargo build --release --locked --quiet -p kedge-benchmarks --features programs --bin prove --bin mkimage --bin floor
   programs=$(target_dir)/release
   PROVE=$programs/prove MKIMAGE=$programs/mkimage FLOOR=$programs/floor "$@"
 }

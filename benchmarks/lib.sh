@@ -33,7 +33,8 @@ target_dir() {
 # release_binary NAME: builds the project's tuned programs and prints where that one is. All are built
 # together: for one alone cargo would choose other features, and compile its dependencies anew.
 release_binary() {
-  cargo build --quiet --profile dist --locked --manifest-path "$repo/Cargo.toml" --workspace --bins >&2 &&
+  cargo build --quiet --profile dist --locked --manifest-path "$repo/Cargo.toml" --workspace --bins \
+    --features kedge-benchmarks/programs >&2 &&
     echo "$(target_dir)/dist/$1"
 }
 

@@ -101,8 +101,7 @@ pub(super) async fn send_reminders(services: &Services) -> Result<u64, Fault> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    const DAY_MS: i64 = 24 * 3_600_000;
+    use kedge_artifact::time::DAY_MS;
 
     #[test]
     fn each_expiry_gets_one_reminder() {

@@ -3,14 +3,13 @@
 
 use crate::runtime::fault::Fault;
 use crate::services::Services;
+use kedge_artifact::time::DAY_MS;
 use kedge_model::account::AccountState;
 use kedge_model::command::{Command, entities};
 use kedge_model::day::{Change, Day};
 use kedge_model::tokens::AccountName;
 use kedge_state::{account, version};
 use std::sync::Arc;
-
-const DAY_MS: i64 = 86_400_000;
 
 /// Disabled accounts keep their trend.
 pub(super) fn accounts(services: &Arc<Services>) -> Result<Vec<AccountName>, Fault> {

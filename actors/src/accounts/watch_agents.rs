@@ -92,10 +92,9 @@ pub(super) async fn watch(services: &Services) -> Result<u64, Fault> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use kedge_artifact::time::MINUTE_MS;
     use kedge_model::integration::{AgentRegistration, Health};
     use kedge_model::tokens::AccountName;
-
-    const MINUTE_MS: i64 = 60_000;
 
     /// Returns a pod that reported every minute between `from` and `until`.
     fn pod(name: &str, from: i64, until: i64) -> Integration {

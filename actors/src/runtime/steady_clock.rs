@@ -62,9 +62,9 @@ impl SteadyClock {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use kedge_artifact::time::HOUR_MS;
     use std::time::Duration;
 
-    const HOUR_MS: i64 = 3_600_000;
     const YEAR: i64 = 365 * 24;
 
     /// Each reading has the hours of uptime and the error of the system clock in hours. Returns the

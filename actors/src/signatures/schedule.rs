@@ -14,7 +14,7 @@ use crate::runtime::fault::Fault;
 use crate::runtime::shared::blocking;
 use futures::future::join_all;
 use kedge_artifact::digest::Digest;
-use kedge_artifact::time::Timestamp;
+use kedge_artifact::time::{HOUR_MS, MINUTE_MS, Timestamp};
 use kedge_model::event::Event;
 use kedge_model::image::Image;
 use kedge_model::signature::Lookup;
@@ -27,9 +27,6 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::TryRecvError;
 use tokio::time::Instant;
-
-const MINUTE_MS: i64 = 60_000;
-const HOUR_MS: i64 = 60 * MINUTE_MS;
 
 /// An account's state between runs.
 #[derive(Default)]

@@ -17,6 +17,7 @@ use futures::{FutureExt as _, StreamExt as _, stream};
 use kedge_artifact::digest::Digest;
 use kedge_artifact::image::Platform;
 use kedge_artifact::reference::Reference;
+use kedge_artifact::time::HOUR_MS;
 use kedge_model::command::{AddImage, Command, entities};
 use kedge_model::inventory::{Change, Runtime, Unreadable};
 use kedge_model::tokens::AccountName;
@@ -129,8 +130,6 @@ pub(super) struct Memory {
     failed: HashMap<Name, Retry>,
     spent: HourlyUsage,
 }
-
-const HOUR_MS: i64 = 3_600_000;
 
 impl Memory {
     /// Returns how many more images the account may add in this hour.

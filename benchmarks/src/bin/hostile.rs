@@ -2,7 +2,7 @@
 //! expected and actual results, time and peak memory.
 //!
 //! `benchmarks/hostile.sh` publishes the table. To run single cases:
-//! `cargo run -p kedge-benchmarks --bin hostile -- target/release/kedgectl [ID…]`
+//! `cargo run -p kedge-benchmarks -F programs --bin hostile -- target/release/kedgectl [ID…]`
 
 // This is a command-line program.
 #![allow(clippy::print_stdout)]

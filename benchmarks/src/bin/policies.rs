@@ -14,7 +14,7 @@ use kedge_artifact::finding::{
 use kedge_artifact::image::{FileEntry, FileKind};
 use kedge_artifact::package::{Package, PackageDetails, PackageId, PackageKind};
 use kedge_artifact::sbom::{Generator, SBOM_SCHEMA, Sbom, Target, TargetKind};
-use kedge_artifact::time::Timestamp;
+use kedge_artifact::time::{DAY_MS, Timestamp};
 use kedge_policy::facts::Previous;
 use kedge_policy::{Dockerfile, DockerfileMode, ImageFacts, Policy, PolicyContext, evaluate};
 use serde_json::{Value, json};
@@ -41,7 +41,6 @@ struct Arguments {
 
 /// The fixed time of every evaluation.
 const NOW: Timestamp = Timestamp(1_900_000_000_000);
-const DAY_MS: i64 = 86_400_000;
 
 fn kind(index: usize) -> PackageKind {
     [PackageKind::Deb, PackageKind::Deb, PackageKind::Npm, PackageKind::Python, PackageKind::Java]

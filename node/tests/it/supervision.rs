@@ -117,7 +117,7 @@ async fn a_node_works_after_every_actor_has_panicked() {
     registry.push("team/app", "1", &image);
     watch_repository(&node, &registry).await;
     wait_for_analysis(&node, &image).await;
-    let is_evaluated = |page: &Value| page["items"][0]["status"] == "checked";
+    let is_evaluated = |page: &Value| page["rows"][0]["status"] == "checked";
     node.admin.until("/kedge/v1/assets", is_evaluated).await;
 }
 
@@ -127,9 +127,18 @@ async fn an_analysis_is_completed_after_its_pool_panics() {
     let registry = FakeRegistry::open().await;
     let image = debian();
     registry.push("team/app", "1", &image);
-    let is_pulling = registry.hold_blobs();
+
+    // Let the requests for the configuration pass, until the analysis waits for the layer.
+    let gate = registry.hold_blobs();
     watch_repository(&node, &registry).await;
-    is_pulling.notified().await;
+    let is_pulling = |_: &Value| {
+        let is_pulling = registry.served(&image.blobs[0].digest) > 0;
+        if !is_pulling {
+            gate.notify_waiters();
+        }
+        is_pulling
+    };
+    node.admin.until(ACTORS, is_pulling).await;
 
     crash(&node, &["analyzers", "analyzer"]).await;
     registry.release_blobs();
@@ -163,7 +172,12 @@ async fn a_restarted_registry_worker_checks_its_credentials() {
     let subject = format!("{} (admin)", registry.host());
 
     crash(&node, &["registries", "check_registries", &subject]).await;
-    registry.deny(true);
+
+    let wrong = json!({"registry_user": "bob", "registry_pass": "wrong", "registry_verify": false});
+    node.admin
+        .put(&format!("/v2/registries/{}?validate=false", registry.host()), &wrong)
+        .await
+        .ok();
 
     let has_problem = |registries: &Value| {
         node.node().system().tasks().run_now("check_registries");
@@ -225,7 +239,7 @@ async fn doctor_reports_repeated_restarts() {
 }
 
 fn has_failed_login(log: &Value) -> bool {
-    log.to_string().contains("\"unauthorized\"")
+    log.to_string().contains("\"unauthenticated\"")
 }
 
 #[tokio::test(flavor = "multi_thread")]

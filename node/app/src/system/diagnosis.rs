@@ -25,7 +25,7 @@ use kedge_actors::feeds::driver::FeedDriver;
 use kedge_actors::feeds::statements::FeedStatements;
 use kedge_actors::limits::FEED_STALE_MS;
 use kedge_api::kedge::actors::Actor;
-use kedge_artifact::time::Timestamp;
+use kedge_artifact::time::{DAY_MS, Timestamp};
 use kedge_cluster::status::ClusterStatus;
 use kedge_model::feed::DriverReport;
 use kedge_model::job::JobState;
@@ -37,8 +37,6 @@ use std::time::Duration;
 
 /// The maximum number of failing feeds in a message. `kedgectl feed list` shows all of them.
 const LISTED_FEEDS_MAX: usize = 3;
-const HOUR_MS: i64 = 3_600_000;
-const DAY_MS: i64 = 24 * HOUR_MS;
 /// Certificates are valid for 30 days and renew after 15.
 const CERTIFICATE_LEFT_MS_MIN: i64 = 5 * DAY_MS;
 const BACKUP_STATUS_TIMEOUT: Duration = Duration::from_secs(10);
@@ -398,6 +396,7 @@ pub(crate) async fn diagnose(cx: &Context, caller: &Identity) -> Result<Vec<Find
 mod tests {
     use super::*;
     use kedge_actors::backups::StoredBackup;
+    use kedge_artifact::time::HOUR_MS;
     use kedge_cluster::{ClusterId, NodeId};
 
     fn healthy() -> Facts {
