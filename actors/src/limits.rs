@@ -17,6 +17,8 @@ pub const RESTART_BACKOFF_MIN: Duration = Duration::from_millis(100);
 pub const RESTART_BACKOFF_MAX: Duration = Duration::from_secs(20);
 /// The period in which the status of an actor counts a restart as recent.
 pub const RECENT_RESTARTS_WINDOW: Duration = Duration::from_secs(3_600);
+/// How often a worker's unchanged error is logged again.
+pub const ERROR_LOG_INTERVAL: Duration = Duration::from_secs(600);
 /// How long a stopping actor waits for its children.
 pub const ACTOR_STOP_TIMEOUT: Duration = Duration::from_secs(5);
 /// Longer errors are truncated in the status of an actor. The log has the full text.
@@ -318,6 +320,15 @@ pub const PUSHES_MAX: usize = 64;
 /// If a registry requests at least this delay, the job waits that long and the attempt does not
 /// count. The normal backoff is shorter.
 pub const LONG_WAIT: Duration = Duration::from_secs(15);
+/// A pull that makes no progress for this long is stalled. It fails only after several minutes.
+pub const STALL_TIMEOUT: Duration = Duration::from_secs(15);
+/// How often a pull is checked for a stall.
+pub const STALL_POLL_INTERVAL: Duration = Duration::from_secs(5);
+/// How long the jobs of a stalled registry are postponed.
+pub const STALL_PAUSE: Duration = Duration::from_secs(60);
+/// Waiting jobs that a stalled pull searches for a job of another registry. Accounts take turns in
+/// this list.
+pub const STALL_SEARCH_JOBS_MAX: usize = 10_000;
 
 /// How often short-lived registry tokens are checked for renewal. Azure and Google tokens last for
 /// hours.

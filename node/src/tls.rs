@@ -2,6 +2,7 @@
 //! needs no restart and breaks no connections.
 
 use anyhow::{Context as _, Result, bail};
+use kedge_actors::runtime::fault::Fault;
 use kedge_actors::runtime::periodic::{RunsOn, Schedule, Task, Work};
 use kedge_app::system::warnings::ServedCertificate;
 use parking_lot::{Mutex, RwLock};
@@ -175,7 +176,8 @@ pub(crate) fn acceptor(
     let in_force = Arc::new(CurrentCertificate::new(loaded, served));
     let acceptor = serve_with(&in_force)?;
 
-    let context = Arc::new((config.clone(), Mutex::new(files), in_force));
+    let context =
+        Arc::new((config.clone(), Mutex::new(KnownFiles { files, error: None }), in_force));
     let task = Task {
         name: "reload_certificate",
         schedule: Schedule::NowAndEvery(POLL_INTERVAL),
@@ -184,8 +186,8 @@ pub(crate) fn acceptor(
         work: Work::single(&context, |context| {
             Box::pin(async {
                 let (config, known, in_force) = &**context;
-                reload_if_changed(config, &mut known.lock(), in_force);
-                Ok(0)
+                let result = reload_if_changed(config, &mut known.lock(), in_force);
+                result.map(|()| 0).map_err(|error| Fault::permanent("invalid_settings", 500, error))
             })
         }),
     };
@@ -212,30 +214,32 @@ fn serve_with(in_force: &Arc<CurrentCertificate>) -> Result<TlsAcceptor> {
     Ok(TlsAcceptor::from(Arc::new(server)))
 }
 
-/// Loads changed files. Invalid files are ignored, because they may be partially written and the
-/// current certificate is better than none.
-fn reload_if_changed(config: &TlsConfig, known: &mut Files, in_force: &CurrentCertificate) {
-    let files = match Files::read(config) {
-        Ok(files) if files == *known => return,
-        Ok(files) => files,
-        Err(error) => {
-            tracing::warn!(error = format!("{error:#}"), "failed to reload the certificate");
-            return;
-        }
-    };
-    match load(config, &files) {
-        Ok(loaded) => {
+/// The files as they were last read.
+struct KnownFiles {
+    files: Files,
+    /// Why they cannot be used.
+    error: Option<String>,
+}
+
+/// Loads changed files. If they are invalid, the current certificate stays in use, because they may
+/// be partially written.
+fn reload_if_changed(
+    config: &TlsConfig,
+    known: &mut KnownFiles,
+    in_force: &CurrentCertificate,
+) -> Result<(), String> {
+    let files = Files::read(config).map_err(|error| format!("{error:#}"))?;
+
+    if files != known.files {
+        let result = load(config, &files).map(|loaded| {
             *in_force.0.write() = loaded.key;
             in_force.1.set(loaded.not_after.saturating_mul(1_000));
             tracing::info!(certificate = %config.certificate_file.display(), "certificate reloaded");
             warn_of_expiry(config, loaded.not_after);
-        }
-        Err(error) => {
-            tracing::error!(error = format!("{error:#}"), "failed to reload the certificate")
-        }
+        });
+        *known = KnownFiles { files, error: result.err().map(|error| format!("{error:#}")) };
     }
-    // Remember invalid contents too, so that the error is logged only once.
-    *known = files;
+    known.error.clone().map_or(Ok(()), Err)
 }
 
 #[cfg(test)]
@@ -286,19 +290,22 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let config = config(dir.path());
         let first = write(&config, "a.example.com");
-        let mut known = Files::read(&config).unwrap();
+        let mut known = KnownFiles { files: Files::read(&config).unwrap(), error: None };
         let served = ServedCertificate::default();
-        let in_force = CurrentCertificate::new(load(&config, &known).unwrap(), &served);
+        let in_force = CurrentCertificate::new(load(&config, &known.files).unwrap(), &served);
         let expires_ms = served.expires_ms();
         served.set(0);
         let current = || in_force.0.read().cert[0].to_vec();
         assert_eq!(current(), first);
         let second = write(&config, "b.example.com");
-        reload_if_changed(&config, &mut known, &in_force);
+        reload_if_changed(&config, &mut known, &in_force).unwrap();
         assert_eq!(current(), second);
         assert_eq!(served.expires_ms(), expires_ms, "a reload updates the expiry");
         std::fs::write(&config.key_file, KeyPair::generate().unwrap().serialize_pem()).unwrap();
-        reload_if_changed(&config, &mut known, &in_force);
+        for _ in 0..2 {
+            let error = reload_if_changed(&config, &mut known, &in_force).unwrap_err();
+            assert!(error.contains("does not belong to"), "{error}");
+        }
         assert_eq!(current(), second, "half of a change");
     }
 }

@@ -4,3 +4,4 @@
 pub(crate) mod actors;
 pub mod lease_watch;
 mod requeue;
+pub(crate) mod stalls;

@@ -65,7 +65,7 @@ struct Memory {
     /// Times of the newest backup and test restore, as of the last listing.
     newest: Option<(Instant, LatestTimes)>,
     failure: Option<(Timestamp, String)>,
-    failed: Option<Instant>,
+    failed: Option<(Instant, Fault)>,
     tried: Option<RestoreAttempt>,
 }
 
@@ -164,10 +164,17 @@ impl Backups {
 
     /// Runs the backup and test restore if they are due. Returns how many of them ran.
     pub(crate) async fn run(&self) -> Result<u64, Fault> {
-        let is_backing_off = |memory: &Memory| memory.failed.is_some_and(|at| at.elapsed() < RETRY);
-        if !self.options().is_on() || is_backing_off(&self.memory.lock()) {
+        if !self.options().is_on() {
             return Ok(0);
         }
+
+        // Until the retry, the task must not count as successful.
+        if let Some((at, fault)) = &self.memory.lock().failed
+            && at.elapsed() < RETRY
+        {
+            return Err(fault.clone());
+        }
+
         let done = self.do_due().await;
         let Err(fault) = &done else { return done };
         if fault.code == RUNNING {
@@ -177,7 +184,7 @@ impl Backups {
         let (now, text) = (self.shared.now(), fault.message.clone());
         let is_first_failure = {
             let mut memory = self.memory.lock();
-            memory.failed = Some(Instant::now());
+            memory.failed = Some((Instant::now(), fault.clone()));
             memory.failure.replace((now, text.clone())).is_none()
         };
         if is_first_failure {

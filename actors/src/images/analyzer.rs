@@ -1,12 +1,13 @@
 //! The analysis job: pulls an image, generates its SBOM and stores it.
 
+use crate::analyzers::stalls::{Activity, Origin, Stalls};
 use crate::images::layers::Layers;
 use crate::images::pipeline::{Pipeline, unusable};
 use crate::images::progress;
 use crate::images::results::Results;
 use crate::images::stacks::{self, Stacks};
 use crate::images::store::store;
-use crate::limits::{ANALYZE_DEADLINE, POLICIES_KEPT_MAX};
+use crate::limits::{ANALYZE_DEADLINE, POLICIES_KEPT_MAX, STALL_PAUSE, STALL_SEARCH_JOBS_MAX};
 use crate::options::Options;
 use crate::registries::scans;
 use crate::runtime::fault::Fault;
@@ -24,7 +25,7 @@ use kedge_model::tokens::AccountName;
 use kedge_policy::PolicyDocument;
 use kedge_source::isolate::Sandbox;
 use kedge_source::{Admission, PreparedTarget, RegistrySource};
-use kedge_state::{account, image, policy};
+use kedge_state::{account, image, policy, schedule};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -77,6 +78,7 @@ pub struct Analyzer {
     results: Arc<Results>,
     pipeline: Result<Pipeline, Fault>,
     stacks: Stacks,
+    stalls: Stalls,
     /// Whether a policy needs the checksums of all files, by policy document digest.
     checksums: RecentCache<Digest, bool>,
 }
@@ -92,6 +94,7 @@ impl Analyzer {
             results,
             pipeline,
             stacks: Stacks::default(),
+            stalls: Stalls::default(),
             checksums: RecentCache::new(POLICIES_KEPT_MAX, POLICIES_KEPT_MAX),
         }
     }
@@ -102,16 +105,52 @@ impl Work for Analyzer {
     const DEADLINE: Duration = ANALYZE_DEADLINE;
     const RESERVES_PERMIT: bool = true;
 
+    fn exempt_count(&self) -> usize {
+        self.stalls.exempt_count()
+    }
+
     async fn run(&self, job: Job) -> Result<Command, JobError> {
-        Ok(self.analyze(&job).await?)
+        let (image, reference) = self.subject(&job)?;
+        let origin = (job.account.clone(), reference.registry.clone());
+        let activity = Arc::new(Activity::default());
+
+        let result = tokio::select! {
+            biased;
+            () = self.stalls.watch(&origin, &activity, || self.are_others_waiting(&origin)) => {
+                return Err(stalled(&origin.1));
+            }
+            result = self.pull(&image, reference, job.attempts, Arc::clone(&activity)) => result?,
+        };
+        Ok(Command::FinishAnalysis { job: job.id, epoch: job.epoch, result: Box::new(result) })
     }
 }
 
+/// The error postpones the job without counting the attempt.
+fn stalled(registry: &str) -> JobError {
+    let message = format!("pulls from registry {registry} are stalled; other registries go first");
+    let fault = Fault::transient("registry_timeout", 504, message);
+    JobError { wait: Some(STALL_PAUSE), ..fault.into() }
+}
+
+fn is_from(job: &Job, (account, registry): &Origin) -> bool {
+    let Task::Analyze { digest, source } = &job.task else { return false };
+    let reference = format!("{source}@{digest}").parse::<Reference>();
+    job.account == *account && reference.is_ok_and(|reference| reference.registry == *registry)
+}
+
 impl Analyzer {
-    async fn analyze(&self, job: &Job) -> Result<Command, Fault> {
-        let (image, reference) = self.subject(job)?;
-        let result = self.pull(&image, reference, job.attempts).await?;
-        Ok(Command::FinishAnalysis { job: job.id, epoch: job.epoch, result: Box::new(result) })
+    /// Returns true if a job of another account or registry is waiting.
+    async fn are_others_waiting(&self, origin: &Origin) -> bool {
+        let handle = self.shared.handle.clone();
+        let now = self.shared.now();
+        let origin = origin.clone();
+
+        let search = move || {
+            let jobs = handle
+                .read(|view| schedule::next(view, JobKind::Analyze, now, STALL_SEARCH_JOBS_MAX));
+            Ok(jobs.is_ok_and(|jobs| jobs.iter().any(|job| !is_from(job, &origin))))
+        };
+        blocking(search).await.unwrap_or(false)
     }
 
     /// Analyzes an image and stores its documents. `attempts` includes this one.
@@ -120,6 +159,7 @@ impl Analyzer {
         image: &Image,
         reference: Reference,
         attempts: u32,
+        activity: Arc<Activity>,
     ) -> Result<AnalysisResult, Fault> {
         let (shared, account) = (&self.shared, &image.account);
         let (endpoint, reference) =
@@ -133,7 +173,7 @@ impl Analyzer {
         let source = Arc::new(RegistrySource::new(shared.registry.clone(), endpoint, reference));
         let needs_checksums = self.needs_checksums(account, attempts).await?;
         let options = self.pipeline()?.options(image.platform.clone(), needs_checksums).await?;
-        let (progress, _reporter) = progress::start_reporting(shared, image);
+        let (progress, _reporter) = progress::start_reporting(shared, image, activity);
         let prepared = PreparedTarget::read(source, layers.clone(), options, progress).await?;
         let stack = prepared.stack();
         if let Some(stack) = stack.clone()

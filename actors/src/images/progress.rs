@@ -1,6 +1,7 @@
 //! Reports the progress of an analysis to the cluster. Most analyses finish within the first
 //! interval and report nothing.
 
+use crate::analyzers::stalls::Activity;
 use crate::limits::PROGRESS_INTERVAL;
 use crate::runtime::shared::Shared;
 use crate::runtime::task::AbortOnDrop;
@@ -55,6 +56,7 @@ impl Layers {
 pub(crate) fn start_reporting(
     shared: &Arc<Shared>,
     image: &Image,
+    activity: Arc<Activity>,
 ) -> (ProgressSink, AbortOnDrop<()>) {
     let layers = Arc::new(Layers::default());
     let (taken, shared) = (Arc::clone(&layers), Arc::clone(shared));
@@ -78,7 +80,12 @@ pub(crate) fn start_reporting(
             }
         }
     });
-    (Arc::new(move |step| taken.take(step)), AbortOnDrop(reporter))
+
+    let sink = move |step| {
+        activity.record(&step);
+        taken.take(step);
+    };
+    (Arc::new(sink), AbortOnDrop(reporter))
 }
 
 #[cfg(test)]

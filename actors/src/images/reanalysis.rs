@@ -317,7 +317,10 @@ impl Reanalysis {
         }
         // Pull as attempt 1, so that the analysis fails while the policy is unavailable. It is
         // retried later.
-        let pull = tokio::time::timeout(ANALYZE_DEADLINE, self.analyzer.pull(image, reference, 1));
+        let pull = tokio::time::timeout(
+            ANALYZE_DEADLINE,
+            self.analyzer.pull(image, reference, 1, Arc::default()),
+        );
         pull.await.map_err(|_| {
             let seconds = ANALYZE_DEADLINE.as_secs();
             let text = format!("the analysis timed out after {seconds} s");

@@ -62,6 +62,11 @@ pub trait Work: Send + Sync + 'static {
     /// Whether the last of several permits is reserved for interactive jobs.
     const RESERVES_PERMIT: bool = false;
 
+    /// Returns the number of running jobs that only wait for another system, and need no permit.
+    fn exempt_count(&self) -> usize {
+        0
+    }
+
     /// Runs one job and returns the command that stores its result. Must be idempotent, because the
     /// lease can be lost at any time. Dropping the future must stop the work.
     fn run(&self, job: Job) -> impl Future<Output = Result<Command, JobError>> + Send;
@@ -339,7 +344,8 @@ fn pause<W>(myself: &ActorRef<Message>, state: &mut State<W>, wait: Duration) {
 
 /// Requests a job if a permit is free, work is waiting and it is this node's turn.
 fn pull<W: Work>(myself: &ActorRef<Message>, state: &mut State<W>) {
-    let free = state.permits.saturating_sub(state.running.len());
+    let free =
+        state.permits.saturating_sub(state.running.len().saturating_sub(state.work.exempt_count()));
     let is_idle = free > 0 && state.asking.is_none() && !state.is_stopping;
     if !is_idle || state.pause > Instant::now() || !state.duty.borrow().takes(W::KIND) {
         return;

@@ -79,6 +79,31 @@ fn status_reports_fault_tolerance() {
 }
 
 #[test]
+fn actors_show_only_workers_with_a_problem_and_fail_for_a_silent_node() {
+    let actor = |path: &[&str], kind: &str, state: &str| json!({"path": path, "kind": kind, "state": state, "restarts": 0, "recent_restarts": 0, "workers": 0});
+    let mut failing = actor(&["accounts", "settle_alerts", "shop"], "worker", "failing");
+    failing["last_error"] = json!({"at": "2026-01-01T00:00:00Z", "message": "document is missing"});
+    let actors = [
+        actor(&["accounts"], "supervisor", "running"),
+        actor(&["accounts", "settle_alerts"], "task", "failing"),
+        failing,
+        actor(&["accounts", "settle_alerts", "payments"], "worker", "idle"),
+    ];
+    let list = json!({"nodes": [{"node": "node-1", "name": "a", "actors": actors},
+        {"node": "node-2", "name": "b", "actors": [], "error": "the node is not reachable"}]});
+    let stub = Stub::new(vec![("GET /kedge/v1/cluster/actors", 200, list.to_string())]);
+
+    let run = home(&stub.url).run(&["cluster", "actors"]);
+
+    assert_eq!(run.code, 6, "{run:?}");
+    assert!(run.stdout.contains("   └─ shop"), "{run:?}");
+    assert!(run.stdout.contains("document is missing"), "{run:?}");
+    assert!(!run.stdout.contains("payments"), "{run:?}");
+    assert!(run.stderr.contains("the actors of node-2 are unknown"), "{run:?}");
+    assert!(home(&stub.url).run(&["cluster", "actors", "--all"]).stdout.contains("└─ payments"));
+}
+
+#[test]
 fn a_cluster_that_takes_no_writes_is_6() {
     let stub = Stub::new(vec![("GET /kedge/v1/cluster/status", 200, status(1))]);
     let run = home(&stub.url).run(&["cluster", "status"]);

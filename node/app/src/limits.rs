@@ -54,6 +54,8 @@ pub const KNOWN_SOURCE_TTL: Duration = Duration::from_secs(24 * 3_600);
 
 /// How often a node writes the last-used times of API keys and sessions.
 pub const USAGE_FLUSH_INTERVAL: Duration = Duration::from_secs(5);
+/// How long a node may take to list its actors, which are in memory.
+pub const ACTORS_QUERY_TIMEOUT: Duration = Duration::from_secs(3);
 /// Restarts of one actor within an hour that `doctor` reports.
 pub const REPEATED_RESTARTS_MIN: u64 = 3;
 /// How long a stopping node waits for a quorum to accept its queued records.

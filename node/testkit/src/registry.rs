@@ -28,6 +28,8 @@ struct Content {
     gate: Option<Arc<Notify>>,
     /// Rate-limited blobs and their `Retry-After` seconds.
     limited: HashMap<String, u32>,
+    /// Blobs whose requests never get a response.
+    stalled: Vec<String>,
     /// Remaining pulls out of 100, reported with manifests as Docker Hub does.
     pulls_left: Option<u32>,
     /// Responds to every request with 403.
@@ -199,6 +201,11 @@ impl FakeRegistry {
         gate
     }
 
+    /// Never responds to requests for a blob.
+    pub fn stall(&self, digest: &str) {
+        self.shared.content.lock().unwrap().stalled.push(digest.to_owned());
+    }
+
     /// Unblocks blob responses.
     pub fn release_blobs(&self) {
         if let Some(gate) = self.shared.content.lock().unwrap().gate.take() {
@@ -267,7 +274,8 @@ async fn serve(
                 *content.served.entry(digest.to_owned()).or_default() += 1;
             }
             let found = content.blobs.get(&format!("{repository}@{digest}")).cloned();
-            (found, content.gate.clone())
+            let is_stalled = content.stalled.iter().any(|stalled| stalled == digest);
+            (found, if is_stalled { Some(Arc::default()) } else { content.gate.clone() })
         };
         if let Some(gate) = gate.filter(|_| method == Method::GET) {
             gate.notified().await;

@@ -31,6 +31,25 @@ fn files(archive: &[u8]) -> Vec<(String, String)> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn any_node_lists_the_actors_of_all_nodes() {
+    const ACTORS: &str = "/kedge/v1/cluster/actors";
+    let mut cluster = three(Topology::Loopback).await;
+    let client = Kedge::new(cluster.nodes[0].api);
+    cluster.nodes[2].stop().await.unwrap();
+
+    let list = client.ok(Method::GET, ACTORS, None).await.unwrap();
+
+    let nodes = list["nodes"].as_array().unwrap();
+    let has_tree = |node: &&Value| node["actors"][0]["path"] == json!(["accounts"]);
+    assert_eq!(nodes.iter().filter(has_tree).count(), 2, "{list}");
+    assert_eq!(nodes.iter().filter(|node| node["error"].is_string()).count(), 1, "{list}");
+
+    let (status, _) =
+        client.json(Method::GET, &format!("{ACTORS}?node=unknown"), None).await.unwrap();
+    assert_eq!(status, 404);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_support_bundle_is_of_all_nodes_and_has_no_secret() {
     let mut cluster = three(Topology::Loopback).await;
     let client = Kedge::new(cluster.nodes[0].api);

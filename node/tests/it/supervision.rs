@@ -164,7 +164,7 @@ async fn a_restarted_watch_worker_rebuilds_its_agenda() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restarted_registry_worker_checks_its_credentials() {
-    let node = TestNode::start().await;
+    let node = TestNode::start_with(|config| config.work.registries.check_logins = true).await;
     let registry = FakeRegistry::with_login("bob", "right").await;
     let entry = json!({"registry": registry.host(), "registry_user": "bob", "registry_pass": "right",
         "registry_verify": false});
@@ -209,6 +209,57 @@ async fn a_hanging_registry_does_not_delay_the_watches_of_another() {
     assert_eq!(worker["state"], "running", "the first request still hangs");
 }
 
+/// The pulls of the stalled registry would time out only after several minutes.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_stalled_registry_does_not_block_the_analyses_of_another() {
+    let node = TestNode::start_with(|config| config.work.analyzer_count = 2).await;
+    let stalled = FakeRegistry::open().await;
+    let healthy = FakeRegistry::open().await;
+    for registry in [&stalled, &healthy] {
+        let entry = json!({"registry": registry.host(), "registry_verify": false});
+        node.admin.post("/v2/registries", &entry).await.ok();
+    }
+
+    for number in 0..8_u8 {
+        let image = ImageBuilder::new().layer(&[("file", &[number])]).build();
+        stalled.stall(&image.blobs[0].digest);
+        let tag = stalled.push("team/app", &number.to_string(), &image);
+        node.admin.post("/v2/images", &json!({"source": {"tag": {"pull_string": tag}}})).await.ok();
+    }
+    node.analyze(&healthy.push("team/app", "1", &debian())).await;
+
+    let jobs = node.admin.get("/kedge/v1/jobs").await.text;
+    assert!(jobs.contains("are stalled; other registries go first"), "{jobs}");
+    assert!(!jobs.contains("\"parked\""), "{jobs}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_failed_backup_keeps_its_task_failing() {
+    let directory = tempfile::tempdir().unwrap();
+    let destination = directory.path().join("backups");
+    let passphrase = directory.path().join("passphrase");
+    std::fs::write(&passphrase, "a long passphrase for backups").unwrap();
+    let node = TestNode::start_with(|config| {
+        config.work.backups.to = destination.display().to_string();
+        config.work.backups.passphrase_file = passphrase.clone();
+    })
+    .await;
+    let _ = std::fs::remove_dir_all(&destination);
+    std::fs::write(&destination, "not a directory").unwrap();
+
+    // The second run is within the pause after the failure.
+    let tasks = node.node().system().tasks();
+    let status = || tasks.status().into_iter().find(|task| task.name == "make_backups").unwrap();
+    for _ in 0..2 {
+        let last = status().last;
+        node.admin.until(ACTORS, |_| tasks.run_now("make_backups") && status().last != last).await;
+    }
+
+    assert_eq!(status().last_success, None);
+    let list = node.admin.get(ACTORS).await.ok();
+    assert_eq!(actor(&list, &["maintenance", "make_backups"])["state"], "failing");
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn doctor_reports_repeated_restarts() {
     let node = TestNode::start().await;
@@ -233,6 +284,9 @@ async fn doctor_reports_repeated_restarts() {
         message.ends_with("admin: the task panicked: a test requested this panic"),
         "{message}"
     );
+
+    let page = node.admin.get("/console/cluster").await.text;
+    assert!(page.contains("admin: the task panicked: a test requested this panic"), "{page}");
 
     let metrics = node.admin.get("/metrics").await.text;
     assert!(metrics.contains("kedge_actor_restarts_total{actor=\"run_reports\"} 3"), "{metrics}");

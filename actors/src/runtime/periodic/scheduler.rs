@@ -5,7 +5,9 @@
 
 use super::worker::{self, Start};
 use super::{Routine, Schedule, Slot, Task};
-use crate::limits::{ACTOR_STOP_TIMEOUT, RESTART_BACKOFF_MAX, RESTART_BACKOFF_MIN};
+use crate::limits::{
+    ACTOR_STOP_TIMEOUT, ERROR_LOG_INTERVAL, RESTART_BACKOFF_MAX, RESTART_BACKOFF_MIN,
+};
 use crate::metrics::Metrics;
 use crate::runtime::duty::Duty;
 use crate::runtime::fault::Fault;
@@ -62,6 +64,8 @@ struct Entry {
     phase: Phase,
     /// Panics since the last completed run.
     panic_count: usize,
+    /// When an error was last logged.
+    logged_at: Option<Instant>,
 }
 
 impl Entry {
@@ -270,7 +274,7 @@ impl State {
         let entry = self.entries.entry(subject.clone()).or_insert_with(|| {
             let record = Record::new(&subject, ActorKind::Worker, self.task.runs_on);
             self.record.add_child(Arc::clone(&record));
-            Entry { record, actor: None, phase: Phase::Idle, panic_count: 0 }
+            Entry { record, actor: None, phase: Phase::Idle, panic_count: 0, logged_at: None }
         });
 
         match &mut entry.phase {
@@ -320,7 +324,10 @@ impl State {
             entry.phase = Phase::Idle;
         }
 
-        if let Err(error) = &result {
+        let is_repeated = self.errors.get(&subject) == result.as_ref().err()
+            && entry.logged_at.is_some_and(|at| at.elapsed() < ERROR_LOG_INTERVAL);
+        if !is_repeated && let Err(error) = &result {
+            entry.logged_at = Some(Instant::now());
             let subject = Some(subject.as_str()).filter(|subject| !subject.is_empty());
             tracing::warn!(task = self.task.name, subject, %error, "{}", self.task.failure);
         }

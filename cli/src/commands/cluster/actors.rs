@@ -2,7 +2,7 @@
 
 use crate::Session;
 use crate::exit::{Exit, Failure};
-use crate::output::list::{Column, ListOutput, whole, wide, wraps};
+use crate::output::list::{Column, ListOutput, extra, whole, wide, wraps};
 use crate::output::table::{Cell, Tone};
 use crate::text;
 use clap::Args;
@@ -32,6 +32,7 @@ Exits with code 6 if a node does not respond.";
 #[derive(Serialize)]
 struct Row<'a> {
     node: &'a str,
+    node_name: &'a str,
     #[serde(flatten)]
     actor: &'a Actor,
     /// The lines that connect the actor to its parent.
@@ -49,12 +50,19 @@ pub(crate) async fn list(session: &Session, args: ActorsArgs) -> Result<Exit, Fa
         for (index, actor) in actors.iter().enumerate() {
             rows.push(Row {
                 node: &node.node,
+                node_name: &node.name,
                 actor,
                 branches: branches(actor, &actors[index + 1..]),
             });
         }
     }
     args.output.list_in(session.out, "ActorList", &list, &rows, &columns())?;
+
+    let worker_count: u64 = rows.iter().map(|row| row.actor.workers).sum();
+    let listed_count = rows.iter().filter(|row| row.actor.is_worker()).count() as u64;
+    if args.all && listed_count < worker_count {
+        session.ui.note(&format!("{listed_count} of {worker_count} workers are listed"));
+    }
 
     let mut exit = Exit::Ok;
     for node in &list.nodes {
@@ -97,7 +105,7 @@ fn last_error(actor: &Actor) -> Cell {
     format!("{}: {}", text::ago(error.at, text::now()), error.message).into()
 }
 
-fn columns<'a>() -> [Column<Row<'a>>; 7] {
+fn columns<'a>() -> [Column<Row<'a>>; 8] {
     let path = whole("ACTOR", |row: &Row<'_>| row.actor.path.join("/").into());
     let tree = path.for_people(|row| {
         format!("{}{}", row.branches, row.actor.path.last().map_or("", String::as_str)).into()
@@ -107,12 +115,13 @@ fn columns<'a>() -> [Column<Row<'a>>; 7] {
         tree,
         whole("NODE", |row| row.node.into()),
         whole("STATE", |row| state(row.actor)),
-        whole("WORKERS", |row| match row.actor.workers {
+        extra("WORKERS", |row| match row.actor.workers {
             0 => "".into(),
             count => count.to_string().into(),
         }),
         whole("RESTARTS", |row| row.actor.restarts.to_string().into()),
         wraps("LAST ERROR", |row| last_error(row.actor)),
+        wide("NODE NAME", |row| row.node_name.into()),
         wide("KIND", |row| row.actor.kind.as_str().into()),
     ]
 }

@@ -147,6 +147,7 @@ fn node_local_routes_are_few_and_listed() {
             "get_support_bundle",
             "get_log_filters",
             "set_log_filter",
+            "list_actors",
             "get_scanner_metadata",
         ]
     );

@@ -4,11 +4,12 @@ use crate::Context;
 use crate::error::AppError;
 use crate::handler::Handlers;
 use crate::identity::Identity;
-use crate::system::cluster::find_node;
+use crate::limits::ACTORS_QUERY_TIMEOUT;
 use crate::system::support::{self, NodeQuery};
 use kedge_actors::runtime::status::{ActorError, ActorKind, ActorState, ActorStatus};
 use kedge_api::kedge::actors as api;
 use kedge_api::kedge::actors::{ListActors, Operations};
+use kedge_cluster::NodeId;
 use kedge_cluster::status::NodeStatus;
 
 pub(crate) fn handlers() -> Handlers<Operations> {
@@ -23,14 +24,18 @@ async fn list_actors(
     let api::ActorQuery { node } = query;
     let mut nodes = cx.handle().cluster_status().nodes;
 
-    // A node without peers has no row in the membership.
     if let Some(name) = node {
-        let is_named = |node: &NodeStatus| node.name == name || node.id.to_string() == name;
-        let id = match nodes.iter().find(|node| is_named(node)) {
-            Some(node) => node.id,
-            None => find_node(cx, &name)?.id,
+        // As in the other operations, an ID takes precedence over a name.
+        let number = name.strip_prefix("node-").unwrap_or(&name).parse::<u64>().ok();
+        let by_id = nodes.iter().position(|node| Some(node.id.0) == number);
+        let Some(position) = by_id.or_else(|| nodes.iter().position(|node| node.name == name))
+        else {
+            let text = format!(
+                "the cluster has no node '{name}'; list its nodes with 'kedgectl cluster status'"
+            );
+            return Err(AppError::not_found("node_not_found", text));
         };
-        nodes.retain(|node| node.id == id);
+        nodes = vec![nodes.swap_remove(position)];
     }
 
     let queries: Vec<_> = nodes.into_iter().map(|node| query_node(cx, node)).collect();
@@ -38,11 +43,12 @@ async fn list_actors(
 }
 
 async fn query_node(cx: &Context, node: NodeStatus) -> api::NodeActors {
-    let mut result = Err("the node is not reachable".to_owned());
-    if node.reachable || node.id == cx.system().node() {
-        let responses = support::query_nodes(cx, &NodeQuery::Actors, Some(node.id)).await;
-        result = responses.into_iter().next().map_or(result, |response| response.result);
-    }
+    let is_reachable = node.reachable || node.id == cx.system().node();
+    let result = if is_reachable {
+        request(cx, node.id).await
+    } else {
+        Err("the node is not reachable".to_owned())
+    };
 
     api::NodeActors {
         node: node.id.to_string(),
@@ -50,6 +56,17 @@ async fn query_node(cx: &Context, node: NodeStatus) -> api::NodeActors {
         error: result.as_ref().err().cloned(),
         actors: result.unwrap_or_default(),
     }
+}
+
+async fn request(cx: &Context, node: NodeId) -> Result<Vec<api::Actor>, String> {
+    let responses = support::query_nodes(cx, &NodeQuery::Actors, Some(node));
+    let Ok(responses) = tokio::time::timeout(ACTORS_QUERY_TIMEOUT, responses).await else {
+        return Err(format!(
+            "the node did not respond within {} s",
+            ACTORS_QUERY_TIMEOUT.as_secs()
+        ));
+    };
+    responses.into_iter().next().ok_or("the node has left the cluster")?.result
 }
 
 /// Returns the actors of this node.

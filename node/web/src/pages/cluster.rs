@@ -14,6 +14,7 @@ struct Tab<'a> {
     name: &'a str,
     /// The actors that are down or have restarted in the last hour.
     problem_count: usize,
+    is_unknown: bool,
 }
 
 impl<'a> Tab<'a> {
@@ -21,7 +22,7 @@ impl<'a> Tab<'a> {
         let has_problem =
             |actor: &&Actor| !actor.is_worker() && (actor.is_down() || actor.recent_restarts > 0);
         let problem_count = node.actors.iter().filter(has_problem).count();
-        Self { id: &node.node, name: &node.name, problem_count }
+        Self { id: &node.node, name: &node.name, problem_count, is_unknown: node.error.is_some() }
     }
 }
 

@@ -26,6 +26,14 @@ pub(super) fn failures(facts: &Facts, report: Report<'_>) {
 }
 
 pub(super) fn restarts(facts: &Facts, report: Report<'_>) {
+    let nodes = facts.cluster.nodes.iter();
+    let unqueried = nodes.filter(|node| facts.actors.iter().all(|it| it.node != node.id));
+    let names: Vec<&str> = unqueried.map(|node| node.name.as_str()).collect();
+    if !names.is_empty() {
+        let text = format!("actors and tasks were not checked on: {}", names.join(", "));
+        report(Level::Warn, text, "start the unreachable nodes");
+    }
+
     for NodeResponse { name, result, .. } in &facts.actors {
         let actors = match result {
             Ok(actors) => actors,
