@@ -122,6 +122,8 @@ pub const WAIVERS_INTERVAL: Duration = Duration::from_secs(5);
 /// How often superseded builds are updated, and the pause after a run as a multiple of its duration.
 pub const BUILDS_INTERVAL: Duration = Duration::from_secs(1);
 pub const BUILDS_PAUSE_FACTOR: u32 = 9;
+/// The longest pause that the cost of other accounts can cause.
+pub const BUILDS_SHARED_PAUSE_MAX: Duration = Duration::from_secs(60);
 /// Repositories of one image whose waivers are compared for a list of findings. If an image has
 /// more, its lists apply no waiver that is limited to repositories. Its verdicts still do.
 pub const WAIVER_REPOSITORIES_MAX: usize = 32;

@@ -3,7 +3,7 @@
 use super::{BuildStatus, PlannedBuild};
 use crate::checks::names::ImageNames;
 use crate::estate::{Estate, off_thread};
-use crate::limits::BUILDS_PAUSE_FACTOR;
+use crate::limits::{BUILDS_PAUSE_FACTOR, BUILDS_SHARED_PAUSE_MAX};
 use crate::runtime::cost::Cost;
 use crate::runtime::fault::Fault;
 use kedge_artifact::digest::Digest;
@@ -60,8 +60,10 @@ impl Estate {
         progress.is_confirmed = false;
         let marked = self.mark_builds(account).await?;
 
-        let total_cost = progress.cost.update(&self.marking_cost, started.elapsed());
-        progress.paused_until = Some(Instant::now() + total_cost * BUILDS_PAUSE_FACTOR);
+        let cost = started.elapsed();
+        let total_cost = progress.cost.update(&self.marking_cost, cost);
+        let shared_pause = (total_cost * BUILDS_PAUSE_FACTOR).min(BUILDS_SHARED_PAUSE_MAX);
+        progress.paused_until = Some(Instant::now() + shared_pause.max(cost * BUILDS_PAUSE_FACTOR));
         progress.is_confirmed = is_unchanged && marked.is_some();
         progress.revisions = revisions;
         Ok(marked.unwrap_or(0))
