@@ -165,27 +165,32 @@ impl Reanalysis {
         }
         // Registries that are unavailable or low on pull budget are skipped until the next run.
         let (mut count, mut paused) = (0, BTreeSet::new());
-        for candidate in self.candidates().await? {
+        let (candidates, failure) = self.candidates().await?;
+        for candidate in candidates {
             let is_active = shared.handle.read(|view| node::takes_work(view, shared.node))?;
             if count == images_max || !is_active || !shared.handle.is_leader() {
                 break;
             }
             count += u64::from(self.attempt(&candidate, &mut paused).await?);
         }
-        Ok(count)
+        failure.map_or(Ok(count), Err)
     }
 
-    async fn candidates(&self) -> Result<Vec<Candidate>, Fault> {
+    /// Also returns the error of an account that could not be read, which must not stop the others.
+    async fn candidates(&self) -> Result<(Vec<Candidate>, Option<Fault>), Fault> {
         let mut all = Vec::new();
+        let mut failure = None;
         for account in accounts::enabled(&self.shared.handle)? {
-            // An unreadable document in one account must not stop the others.
             match self.candidates_in(account.clone()).await {
                 Ok(candidates) => all.extend(candidates),
-                Err(error) => tracing::warn!(%account, %error, "failed to list outdated images"),
+                Err(fault) => {
+                    failure = Some(Fault { message: format!("{account}: {fault}"), ..fault })
+                }
             }
         }
+
         all.sort_unstable();
-        Ok(all)
+        Ok((all, failure))
     }
 
     async fn candidates_in(&self, account: AccountName) -> Result<Vec<Candidate>, Fault> {

@@ -255,8 +255,15 @@ pub(crate) async fn record_action(cx: &Context, caller: &Identity, subject: &str
     }
 }
 
-/// Writes a batch of the queued records.
+/// Writes all queued records.
 pub(super) async fn flush_queue(cx: &Context) -> Result<(), AppError> {
+    while !cx.access.audit_queue.0.lock().pending.is_empty() {
+        write_batch(cx).await?;
+    }
+    Ok(())
+}
+
+async fn write_batch(cx: &Context) -> Result<(), AppError> {
     let level = cx.handle().read(version::level)?;
     let batch: Vec<(Attempt, String)> = {
         let mut queue = cx.access.audit_queue.0.lock();
