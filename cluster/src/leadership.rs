@@ -45,7 +45,15 @@ impl Inner {
         let response = self.transport.call(leader, Lane::Work, request, TRANSFER_TIMEOUT * 2).await;
         let refused =
             |error: PeerError| TransferError::Refused { leader, reason: error.to_string() };
-        response.map(drop).map_err(refused)
+        response.map_err(refused)?;
+
+        // The transfer has succeeded even if this node does not learn the new leader in time.
+        if to != Some(leader) {
+            let elected =
+                self.consensus.wait(|status| status.leader.is_some_and(|it| it != leader));
+            drop(tokio::time::timeout(TRANSFER_TIMEOUT, elected).await);
+        }
+        Ok(())
     }
 
     /// On the leader, transfers leadership to a voter and waits until another node is the leader.

@@ -332,6 +332,8 @@ async fn leadership_is_handed_over_from_any_node() {
         let asked = peers.node((leader + round) % 3);
         let to = peers.node((leader + 1) % 3).identity().node;
         asked.transfer_leadership(Some(to)).await.unwrap();
+        assert_eq!(asked.metrics().leader, Some(to));
+
         for node in peers.running() {
             node.wait_for(|metrics| metrics.leader == Some(to)).await.unwrap();
         }
