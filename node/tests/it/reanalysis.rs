@@ -4,7 +4,8 @@ use crate::imports::{sbom, send};
 use crate::running::report_shop;
 use kedge_artifact::digest::Digest;
 use kedge_model::image::{AnalysisResult, Image};
-use kedge_state::image;
+use kedge_state::{image, inventory};
+use kedge_testkit::documents::damage;
 use kedge_testkit::image::{Image as Built, debian_layers};
 use kedge_testkit::node::TestNode;
 use kedge_testkit::registry::FakeRegistry;
@@ -152,6 +153,23 @@ async fn running_images_come_first_and_no_tag_moves_back() {
     }
     assert_eq!(world.run(10).await, 0);
     assert!(world.is_outdated(&superseded).await);
+}
+
+#[tokio::test]
+async fn an_unreadable_inventory_fails_the_run() {
+    let mut world = World::new(false).await;
+    let digest = world.add("1", &built("a"), OLD).await;
+    let name = format!("{}/shop/web:1", world.registry.host());
+    report_shop(&world.node, "2026-01-01T10:00:00Z", &[(&name, &digest)]).await;
+
+    let reports = world.node.node().handle().read(|view| inventory::list(view, &"admin".into()));
+    let document = reports.unwrap()[0].document;
+    world.node.stop().await;
+    damage(world.node.data_dir(), |blob| Digest::from_bytes(*blob.as_bytes()) == document);
+    world.node.restart().await;
+
+    let fault = world.node.node().system().reanalysis().run(10).await.unwrap_err();
+    assert!(fault.message.starts_with("admin: "), "{fault}");
 }
 
 #[tokio::test]

@@ -1,5 +1,6 @@
 //! The supervision tree: restarts after panics, isolation between registries, and their status.
 
+use kedge_app::limits::REJECTIONS_PER_HOUR_MAX;
 use kedge_testkit::image::{Image, ImageBuilder, debian};
 use kedge_testkit::node::TestNode;
 use kedge_testkit::registry::FakeRegistry;
@@ -308,10 +309,17 @@ async fn audit_records_are_written_after_a_panic() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_stopping_node_writes_its_queued_audit_records() {
-    let mut node = TestNode::start().await;
-    node.client("admin", "wrong").get("/v2/images").await;
+    let proxies = vec!["127.0.0.1".to_owned()];
+    let mut node = TestNode::start_with(|config| config.rest.trusted_proxies = proxies).await;
+    // These rejections and the notice about their limit need more than one write.
+    for host in 0..=REJECTIONS_PER_HOUR_MAX {
+        let client = node.client("_api_key", "wrong");
+        client.sending("x-forwarded-for", &format!("192.0.2.{host}")).get("/v2/images").await;
+    }
 
     node.restart().await;
 
-    assert!(has_failed_login(&node.admin.get("/kedge/v1/audit").await.ok()));
+    let log = node.admin.get("/kedge/v1/audit").await.ok();
+    assert!(has_failed_login(&log), "{log}");
+    assert!(log.to_string().contains("drop_refusals"), "{log}");
 }
