@@ -24,7 +24,6 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 END = "<!-- end -->\n"
-PROGRAMS = ("kedge", "kedgectl")
 PROFILES = ("dist", "release", "debug")
 
 
@@ -49,7 +48,7 @@ def describe_machine() -> str:
 
 def describe_command(command: Sequence[str]) -> str:
     """Replaces each path with its last part in uppercase, because local paths mean nothing to a reader."""
-    words = [Path(word).name.upper() if "/" in word or word in PROGRAMS else word for word in command[1:]]
+    words = [Path(word).name.upper() if "/" in word else word for word in command[1:]]
     return shlex.join([f"benchmarks/{Path(command[0]).name}", *words])
 
 
