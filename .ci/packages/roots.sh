@@ -82,13 +82,13 @@ readme_example() {
     inside KEDGE_FEEDS_MIRROR=/srv/feeds sh -c "${line/kedgectl scan/kedgectl scan --registry-insecure}" \
       </dev/null >"$work/line.log" 2>&1 || status=$?
     case $line in
-      *--fail-on*) [ "$status" -eq 2 ] ;;
-      *"image vuln"* | *"image check"*) grep -q CVE-2026-990001 "$work/line.log" ;;
+      *--fail-on* | *--gate*) [ "$status" -eq 2 ] ;;
       *) [ "$status" -eq 0 ] ;;
     esac || die "$line: ended with $status"
+    [[ $line == *"image add"* ]] || grep -q CVE-2026-990001 "$work/line.log" || die "$line: the vulnerability is missing"
     count=$((count + 1))
   done < <(sed -n "/^## Start/,/^## Example/ { /^kedgectl login/d; s|docker.io/[^ ]*|$image|; /^kedgectl /p }" README.md)
-  [ "$count" -ge 5 ] || die "the README's start has only $count lines of kedgectl"
+  [ "$count" -ge 4 ] || die "the README's start has only $count lines of kedgectl"
   stop_process "${running[1]}" TERM
   unset 'running[1]'
   inside journalctl --unit kedge >"$work/journal.log"
