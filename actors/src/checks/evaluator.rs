@@ -346,7 +346,7 @@ impl Evaluator {
         Ok(blocking(move || Ok(representative(tags, select))).await?)
     }
 
-    /// Like [`Self::representative`], given a policy's ID.
+    /// Like `representative`, given a policy's ID.
     pub async fn tags_to_check(
         &self,
         image: &Image,

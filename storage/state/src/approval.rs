@@ -1,6 +1,6 @@
 //! Holds changes that could hide findings until a second user approves them.
 //!
-//! The command of each kind calls [`hold`] instead of storing its row, and responds as usual.
+//! The command of each kind calls `hold` instead of storing its row, and responds as usual.
 
 use crate::apply::{Result, Work, cut, reject};
 use crate::event::{self, Draft};

@@ -32,7 +32,7 @@ pub struct FindingRow {
     pub ticket: Option<Arc<ActiveDecision>>,
     /// For an upgrade, the highest fixed version in the group. Otherwise that of `record`.
     pub fixed_in: String,
-    /// The version to advise; see [`super::upgrades`].
+    /// The version to advise; see the module `upgrades`.
     pub upgrade_to: String,
     pub dates: RowDates,
     pub tally: Tally,

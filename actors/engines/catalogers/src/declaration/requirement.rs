@@ -12,7 +12,7 @@ pub struct Requirement {
     pub name: String,
     /// The allowed versions, in the ecosystem's syntax. Empty allows every version.
     pub range: String,
-    /// Python's extras, each written by [`with_extra`].
+    /// Python's extras, each written by `with_extra`.
     pub extras: Vec<String>,
     /// True if only some platforms or features need the dependency.
     pub is_optional: bool,
