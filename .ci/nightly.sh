@@ -85,7 +85,7 @@ for_each_part() { # FUNCTION
   $part idle packages '' dist benchmarks/idle.sh
   $part peers packages /usr/bin/etcd dist benchmarks/peers.sh
   $part scale packages 'initdb python3' \
-    benchmarks/estate_day.py "$dir/bin" --images "${IMAGES:-3000}" --memory-cap-mib 2048
+    dist benchmarks/estate_day.py "$dir/bin" --images "${IMAGES:-3000}" --memory-cap-mib 2048
   $part images '' 'root debootstrap npm python3-pip' with_test_programs benchmarks/images/build.sh "$dir/images"
   $part kill 'packages images' "$registry" dist benchmarks/kill.sh "$dir/images/oci/app" "${ROUNDS:-200}"
   $part sbom 'packages images' "$registry /usr/bin/time" dist benchmarks/sbom.sh "$dir/images" 10
@@ -129,7 +129,7 @@ with_test_programs() { # COMMAND…
 }
 
 # Runs a command with the binaries from the packages.
-dist() { KEDGE=$dir/bin/kedge KEDGECTL=$dir/bin/kedgectl with_test_programs "$@"; }
+dist() { KEDGE=$dir/bin/kedge KEDGECTL=$dir/bin/kedgectl BENCHMARK_PROFILE=dist with_test_programs "$@"; }
 
 # Optimized, so that the cases fit into a night. The consensus engine validates its own state with debug assertions.
 # The tests have their own target directory, because they would replace the binaries in target/release.
