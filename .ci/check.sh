@@ -102,7 +102,7 @@ check_python() {
 }
 
 check_lints() {
-  cargo clippy --workspace --all-targets --locked --quiet --keep-going \
+  nice cargo clippy --workspace --all-targets --locked --quiet --keep-going \
     --features kedge-benchmarks/programs,kedge-benchmarks/etcd -- -D warnings
   if have_tool shellcheck; then
     shellcheck -x -P SCRIPTDIR .ci/run .ci/*.sh .ci/{anchorectl,packages,recipes,sign-on}/*.sh benchmarks/*.sh \
@@ -182,18 +182,28 @@ run_steps() { # STEP…
   for name in "$@"; do run_step "$name"; done
 }
 
+# The output of the background steps follows that of the others.
+run_beside() { # 'BACKGROUND_STEP…' STEP…
+  local names background
+  read -ra names <<<"$1"
+  run_steps "${names[@]}" >"$logs/background" 2>&1 &
+  background=$!
+
+  run_steps "${@:2}"
+  wait "$background" || echo "background steps" >>"$logs/failed"
+  cat "$logs/background"
+}
+
 touch "$logs"/{skipped,failed,incomplete,durations}
 if [ $# -gt 0 ]; then
   run_steps "$@"
 else
-  run_steps format tests etcd failpoints
-  # These steps compile nothing and use about one core each, so two of them run at a time.
-  run_steps end-to-end documents sign-on notifications >"$logs/background" 2>&1 &
-  background=$!
-  run_steps browser python
-  wait "$background" || echo "background steps" >>"$logs/failed"
-  cat "$logs/background"
-  run_steps lints deny
+  # Cargo's lock makes the lints wait until the tests are built. They then use the time in which tests wait.
+  cargo fetch --locked --quiet || true
+  run_beside 'format lints deny' tests etcd failpoints
+
+  # These steps compile nothing and use about one core each.
+  run_beside 'end-to-end documents sign-on' browser python notifications
 fi
 
 printf '\n=== summary (%d s of %d s)\n' "$SECONDS" "$budget_s"
