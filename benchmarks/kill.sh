@@ -74,16 +74,20 @@ finished() { # DIGEST
 }
 
 completed_count() { # DIGEST
-  api GET "/v2/events?event_type=user.image.analysis.completed&resource_id=$1&limit=1000" |
-    jq '.results | length'
+  local page=1 count=0 events
+  while :; do
+    events=$(api GET "/v2/events?event_type=user.image.analysis.completed&resource_id=$1&page=$page") || return 1
+    count=$((count + $(jq .item_count <<<"$events")))
+    [ "$(jq .next_page <<<"$events")" = true ] || break
+    page=$((page + 1))
+  done
+  echo "$count"
 }
 
 sbom_hash() { # DIGEST: of the packages, whatever the time of the document
   api GET "/v2/images/$1/sboms/native-json" |
     jq -S '[.. | objects | select(has("purl")) | .purl] | sort' | sha256sum | cut -d' ' -f1
 }
-
-say() { tee -a "$work/report"; }
 
 size_kib() { du -sk "$data" | cut -f1; }
 
@@ -137,7 +141,7 @@ for calibration in 1 2 3; do
   check_acknowledged
   stop_process "$node_pid" TERM
 done
-echo "seed $seed; an undisturbed analysis takes $analysis_s s" | say
+echo "seed $seed; an undisturbed analysis takes $analysis_s s"
 up restarted
 
 first_kib=0 hits=0
@@ -168,7 +172,8 @@ for round in $(seq "$rounds"); do
   printf 'round %2d: killed after %6.3f s, attempts %d, done %6.1f s after the kill, data %6d KiB (log %d, state %d, blobs %d)\n' \
     "$round" "$moment" "$attempts" "$recovered_s" "$kib" \
     "$(du -sk "$data/log" | cut -f1)" "$(du -sk "$data/state" | cut -f1)" \
-    "$(du -sk "$data/blobs" | cut -f1)" | say
+    "$(du -sk "$data/blobs" | cut -f1)"
+  echo "$recovered_s $kib" >>"$work/rounds"
   growth_mib=$(((kib - first_kib) / 1024))
   [ "$growth_mib" -le "$growth_mib_max" ] ||
     die "the data folder grew by $growth_mib MiB since round 1, at most $growth_mib_max allowed"
@@ -177,9 +182,11 @@ stop_process "$node_pid" TERM
 node_pid=
 [ $((hits * 2)) -ge "$rounds" ] ||
   die "only $hits of $rounds kills hit a running analysis: that proves too little"
-echo "$rounds kills, $hits of them during the analysis; every analysis completed once, and no data was lost" | say
 {
-  echo "The image is \`$(basename "$layout")\`."
+  echo "The image is \`$(basename "$layout")\`, and the seed is $seed. An undisturbed analysis takes $analysis_s s."
   echo
-  code_block <"$work/report"
-} | publish kill "$(build_of "$KEDGE")" >/dev/null
+  echo "- Kills: $rounds, of which $hits were during the analysis"
+  echo "- Every analysis completed once, and no acknowledged data was lost"
+  echo "- Longest time from a kill to the end of the analysis: $(sort -n "$work/rounds" | awk 'END { printf "%.1f s", $1 }')"
+  echo "- Data directory: $first_kib KiB after the first kill, and at most $(sort -nk2 "$work/rounds" | awk 'END { print $2 }') KiB"
+} | publish kill "$(build_of "$KEDGE")"
