@@ -88,7 +88,8 @@ for_each_part() { # FUNCTION
     dist benchmarks/estate_day.py "$dir/bin" --images "${IMAGES:-3000}" --memory-cap-mib 2048
   $part images '' 'root debootstrap npm python3-pip' with_test_programs benchmarks/images/build.sh "$dir/images"
   $part kill 'packages images' "$registry" dist benchmarks/kill.sh "$dir/images/oci/app" "${ROUNDS:-200}"
-  $part sbom 'packages images' "$registry /usr/bin/time" dist benchmarks/sbom.sh "$dir/images" 10
+  $part sbom 'packages images' "$registry /usr/bin/time python3-venv" \
+    dist env PEERS="$cache/sbom-peers" benchmarks/sbom.sh "$dir/images" 5
   $part analyses 'packages images' "$registry" dist benchmarks/analyses.sh "$dir/images" 50
 
   # One release build with assertions.
