@@ -19,4 +19,5 @@ else
 fi
 turns=(--rounds "${1:-5}" --seconds "${2:-8}")
 prove peers-16 load "${turns[@]}" "${etcd[@]}"
-prove peers-512 load "${turns[@]}" "${etcd[@]}" --connections 512 --clients 128,512
+# A node accepts 500 connections from one address, and the test's own requests need a few of them.
+prove peers-separate load "${turns[@]}" "${etcd[@]}" --connections 480 --clients 128,480
