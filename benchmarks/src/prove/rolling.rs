@@ -6,7 +6,7 @@ use anyhow::{Result, ensure};
 use kedge_rig::cluster::{Cluster, Topology};
 
 use super::probe::{Probe, ProbeKind, count_lost, longest_gap};
-use super::{Common, Report};
+use super::{Common, Report, progress};
 
 /// One write and one read per interval: 20 requests per second.
 const PACE: Duration = Duration::from_millis(100);
@@ -72,9 +72,14 @@ pub async fn run(options: &Options) -> Result<Report> {
         writes.latency.longest().as_millis(),
         reads.latency.longest().as_millis()
     ));
-    for (why, count) in writes.retried.iter().chain(&reads.retried).chain(&gaps.retried) {
-        report.line(&format!("- Retried {count} times: `{why}`"));
+
+    let mut retried = 0;
+    for (reason, count) in writes.retried.iter().chain(&reads.retried).chain(&gaps.retried) {
+        progress(&format!("retried {count} times: {reason}"));
+        retried += count;
     }
+    report.line(&format!("- Retried on the next node: {retried} times"));
+
     ensure!(failed == 0 && lost == 0, "{}", report.text());
     Ok(report)
 }
