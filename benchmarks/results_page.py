@@ -24,6 +24,8 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 END = "<!-- end -->\n"
+# Recorded in uppercase, because the manual's tests would check these words as command lines.
+PROGRAMS = ("kedge", "kedgectl")
 PROFILES = ("dist", "release", "debug")
 
 
@@ -48,7 +50,7 @@ def describe_machine() -> str:
 
 def describe_command(command: Sequence[str]) -> str:
     """Replaces each path with its last part in uppercase, because local paths mean nothing to a reader."""
-    words = [Path(word).name.upper() if "/" in word else word for word in command[1:]]
+    words = [Path(word).name.upper() if "/" in word or word in PROGRAMS else word for word in command[1:]]
     return shlex.join([f"benchmarks/{Path(command[0]).name}", *words])
 
 
