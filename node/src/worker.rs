@@ -12,7 +12,7 @@ use anyhow::{Context as _, Result, anyhow, bail};
 use connection::{Connection, RETRY_DELAY};
 use futures::FutureExt as _;
 use health::Health;
-use kedge_actors::limits::CACHE_BYTES_MAX;
+use kedge_actors::limits::{CACHE_BYTES_MAX, STALL_POLL_INTERVAL};
 use kedge_actors::remote::runner::Runner;
 use kedge_actors::runtime::cache::Cache;
 use kedge_api::kedge::leases::LeaseRequest;
@@ -158,9 +158,11 @@ impl Worker {
     async fn lease_all(self: &Arc<Self>, jobs: &mut JoinSet<()>) -> anyhow::Error {
         let mut last_error = String::new();
         loop {
-            while jobs.len() >= self.permits {
-                jobs.join_next().await;
+            while jobs.len() >= self.permits + self.runner.exempt_count() {
+                // Nothing announces that a pull has stalled.
+                let _ = timeout(STALL_POLL_INTERVAL, jobs.join_next()).await;
             }
+
             let has_malware_scanner = self.runner.has_malware_scanner().await;
             let request = LeaseRequest { has_malware_scanner, wait: self.health.is_ready() };
             let response = self.connection.lease(&request).await;

@@ -1,4 +1,4 @@
-//! Keeps a registry that stops sending from occupying the analyzer pool.
+//! Keeps a registry that stops sending from occupying the analyzer pool or a remote worker.
 //!
 //! A pull is *stalled* while it has received nothing for [`STALL_TIMEOUT`]. The first stalled pull of
 //! a registry continues until its normal timeouts, but does not count against the pool's permits. A
@@ -6,6 +6,8 @@
 //! jobs. Some proxies are slow to send a layer's first byte, so no pull fails because of a stall.
 
 use crate::limits::{STALL_PAUSE, STALL_POLL_INTERVAL, STALL_TIMEOUT};
+use crate::runtime::fault::Fault;
+use crate::runtime::pool::JobError;
 use kedge_model::tokens::AccountName;
 use kedge_source::progress::Progress;
 use parking_lot::Mutex;
@@ -56,7 +58,7 @@ impl Activity {
     }
 }
 
-/// The stalled registries of one node.
+/// The stalled registries of one node or remote worker.
 #[derive(Default)]
 pub(crate) struct Stalls {
     /// The registries that have a stalled pull without a permit.
@@ -79,8 +81,23 @@ impl Stalls {
         self.exempt.lock().len()
     }
 
+    /// Runs a pull that records its progress in `activity`, unless it must be postponed.
+    pub(crate) async fn run<T, F: Future<Output = bool>>(
+        &self,
+        origin: &Origin,
+        activity: &Activity,
+        are_others_waiting: impl Fn() -> F,
+        pull: impl Future<Output = Result<T, Fault>>,
+    ) -> Result<T, JobError> {
+        tokio::select! {
+            biased;
+            () = self.watch(origin, activity, are_others_waiting) => Err(postponed(&origin.1)),
+            result = pull => Ok(result?),
+        }
+    }
+
     /// Follows a pull, and returns when it must be postponed.
-    pub(crate) async fn watch<F: Future<Output = bool>>(
+    async fn watch<F: Future<Output = bool>>(
         &self,
         origin: &Origin,
         activity: &Activity,
@@ -118,6 +135,13 @@ impl Stalls {
             .retain(|origin, until| *until > Instant::now() && self.exempt.lock().contains(origin));
         paused_until.contains_key(origin)
     }
+}
+
+/// The error postpones the job without counting the attempt.
+fn postponed(registry: &str) -> JobError {
+    let message = format!("pulls from registry {registry} are stalled; other registries go first");
+    let fault = Fault::transient("registry_timeout", 504, message);
+    JobError { wait: Some(STALL_PAUSE), ..fault.into() }
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@ use crate::images::progress;
 use crate::images::results::Results;
 use crate::images::stacks::{self, Stacks};
 use crate::images::store::store;
-use crate::limits::{ANALYZE_DEADLINE, POLICIES_KEPT_MAX, STALL_PAUSE, STALL_SEARCH_JOBS_MAX};
+use crate::limits::{ANALYZE_DEADLINE, POLICIES_KEPT_MAX, STALL_SEARCH_JOBS_MAX};
 use crate::options::Options;
 use crate::registries::scans;
 use crate::runtime::fault::Fault;
@@ -114,22 +114,11 @@ impl Work for Analyzer {
         let origin = (job.account.clone(), reference.registry.clone());
         let activity = Arc::new(Activity::default());
 
-        let result = tokio::select! {
-            biased;
-            () = self.stalls.watch(&origin, &activity, || self.are_others_waiting(&origin)) => {
-                return Err(stalled(&origin.1));
-            }
-            result = self.pull(&image, reference, job.attempts, Arc::clone(&activity)) => result?,
-        };
+        let pull = self.pull(&image, reference, job.attempts, Arc::clone(&activity));
+        let are_others_waiting = || self.are_others_waiting(&origin);
+        let result = self.stalls.run(&origin, &activity, are_others_waiting, pull).await?;
         Ok(Command::FinishAnalysis { job: job.id, epoch: job.epoch, result: Box::new(result) })
     }
-}
-
-/// The error postpones the job without counting the attempt.
-fn stalled(registry: &str) -> JobError {
-    let message = format!("pulls from registry {registry} are stalled; other registries go first");
-    let fault = Fault::transient("registry_timeout", 504, message);
-    JobError { wait: Some(STALL_PAUSE), ..fault.into() }
 }
 
 fn is_from(job: &Job, (account, registry): &Origin) -> bool {
@@ -140,7 +129,7 @@ fn is_from(job: &Job, (account, registry): &Origin) -> bool {
 
 impl Analyzer {
     /// Returns true if a job of another account or registry is waiting.
-    async fn are_others_waiting(&self, origin: &Origin) -> bool {
+    pub(crate) async fn are_others_waiting(&self, origin: &Origin) -> bool {
         let handle = self.shared.handle.clone();
         let now = self.shared.now();
         let origin = origin.clone();

@@ -100,6 +100,15 @@ impl Dispatcher {
         })
     }
 
+    /// Returns true if an analysis of another account or registry than the job's is waiting.
+    pub fn are_others_waiting<'a>(&'a self, job: &'a Job) -> BoxFuture<'a, Result<bool, Fault>> {
+        Box::pin(async move {
+            let (_, reference) = self.analyzer.subject(job)?;
+            let origin = (job.account.clone(), reference.registry);
+            Ok(self.analyzer.are_others_waiting(&origin).await)
+        })
+    }
+
     /// Verifies and stores an upload, and returns the command that finishes the job. The result is
     /// not reused for other images with the same layers, which may belong to other accounts.
     pub fn accept(&self, job: Job, bytes: Vec<u8>) -> BoxFuture<'_, Result<Command, Fault>> {

@@ -56,8 +56,11 @@ async fn report(worker: &Worker, lease: AnalysisLease) -> Result<&'static str, E
 }
 
 async fn analyze(worker: &Worker, lease: AnalysisLease) -> Result<(), JobError> {
-    let result = worker.runner.run(lease.assignment).await?;
-    worker.connection.finish(lease.job, lease.epoch, result).await.map_err(|error| JobError {
+    let AnalysisLease { job, epoch, assignment } = lease;
+    let are_others_waiting = || worker.connection.are_others_waiting(job, epoch).boxed();
+    let result = worker.runner.run(assignment, &are_others_waiting).await?;
+
+    worker.connection.finish(job, epoch, result).await.map_err(|error| JobError {
         // An upgrade of the nodes during the job must not cost an attempt.
         wait: (error.code == "worker_incompatible").then_some(LONG_WAIT),
         ..transient("result_rejected", format!("the upload was rejected: {}", error.message))

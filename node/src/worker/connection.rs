@@ -6,8 +6,9 @@ use kedge_actors::images::version;
 use kedge_actors::limits::WORKER_POLL;
 use kedge_api::anchore::users::Secret;
 use kedge_api::kedge::leases::{
-    AnalysisLease, FailAnalysis, FinishAnalysis, LeaseAnalysis, LeaseFailure, LeaseRequest,
-    LeaseResponse, RESULT_MEDIA_TYPE, ReleaseAnalyses, RenewAnalysis, WorkerQuery,
+    AnalysisLease, AnalysisQueue, FailAnalysis, FinishAnalysis, GetAnalysisQueue, LeaseAnalysis,
+    LeaseFailure, LeaseRequest, LeaseResponse, RESULT_MEDIA_TYPE, ReleaseAnalyses, RenewAnalysis,
+    WorkerQuery,
 };
 use kedge_client::{Client, Options, Request};
 use kedge_egress::{Proxy, ProxyConfig};
@@ -142,6 +143,15 @@ impl Connection {
     pub(super) async fn renew(&self, job: u64, epoch: u64) -> Result<(), Error> {
         let request = Request::new(RenewAnalysis { job, epoch, query: self.query.clone() });
         self.retry(request, REQUEST_TIMEOUT).await
+    }
+
+    /// Returns false if no node answers, so that the pull continues.
+    pub(super) async fn are_others_waiting(&self, job: u64, epoch: u64) -> bool {
+        let request = Request::new(GetAnalysisQueue { job, epoch, query: self.query.clone() });
+        let Ok(bytes) = self.send(request, REQUEST_TIMEOUT).await else { return false };
+
+        let queue = serde_json::from_slice::<AnalysisQueue>(&bytes);
+        queue.is_ok_and(|queue| queue.are_others_waiting)
     }
 
     pub(super) async fn finish(&self, job: u64, epoch: u64, result: Vec<u8>) -> Result<(), Error> {

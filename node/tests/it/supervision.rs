@@ -210,13 +210,13 @@ async fn a_hanging_registry_does_not_delay_the_watches_of_another() {
     assert_eq!(worker["state"], "running", "the first request still hangs");
 }
 
-/// The pulls of the stalled registry would time out only after several minutes.
-#[tokio::test(flavor = "multi_thread")]
-async fn a_stalled_registry_does_not_block_the_analyses_of_another() {
-    let node = TestNode::start_with(|config| config.work.analyzer_count = 2).await;
-    let stalled = FakeRegistry::open().await;
-    let healthy = FakeRegistry::open().await;
-    for registry in [&stalled, &healthy] {
+/// Registers both registries, and adds eight images whose layers `stalled` never sends.
+pub(crate) async fn add_stalled_images(
+    node: &TestNode,
+    stalled: &FakeRegistry,
+    healthy: &FakeRegistry,
+) {
+    for registry in [stalled, healthy] {
         let entry = json!({"registry": registry.host(), "registry_verify": false});
         node.admin.post("/v2/registries", &entry).await.ok();
     }
@@ -227,11 +227,26 @@ async fn a_stalled_registry_does_not_block_the_analyses_of_another() {
         let tag = stalled.push("team/app", &number.to_string(), &image);
         node.admin.post("/v2/images", &json!({"source": {"tag": {"pull_string": tag}}})).await.ok();
     }
+}
+
+/// Asserts that an image from `healthy` is analyzed, and that no stalled job has failed for it.
+pub(crate) async fn assert_stalled_jobs_give_way(node: &TestNode, healthy: &FakeRegistry) {
     node.analyze(&healthy.push("team/app", "1", &debian())).await;
 
     let jobs = node.admin.get("/kedge/v1/jobs").await.text;
     assert!(jobs.contains("are stalled; other registries go first"), "{jobs}");
     assert!(!jobs.contains("\"parked\""), "{jobs}");
+}
+
+/// The pulls of the stalled registry would time out only after several minutes.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_stalled_registry_does_not_block_the_analyses_of_another() {
+    let node = TestNode::start_with(|config| config.work.analyzer_count = 2).await;
+    let stalled = FakeRegistry::open().await;
+    let healthy = FakeRegistry::open().await;
+
+    add_stalled_images(&node, &stalled, &healthy).await;
+    assert_stalled_jobs_give_way(&node, &healthy).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

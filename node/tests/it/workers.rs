@@ -1,5 +1,6 @@
 //! Remote workers: their results, and the requests that a node rejects.
 
+use crate::supervision::{add_stalled_images, assert_stalled_jobs_give_way};
 use kedge::config::Config;
 use kedge_actors::images::version;
 use kedge_actors::remote::runner::Runner;
@@ -10,6 +11,7 @@ use kedge_testkit::node::{PASSWORD, TestNode};
 use kedge_testkit::registry::FakeRegistry;
 use reqwest::Method;
 use serde_json::{Value, json};
+use std::process::Command;
 use std::time::Duration;
 
 const KEYS: &str = "/kedge/v1/cluster/worker-keys";
@@ -44,6 +46,14 @@ struct Worker {
 }
 
 impl Worker {
+    /// Returns the command line of a real worker with the same key.
+    fn command(&self, node: &TestNode) -> Command {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_kedge"));
+        command.args(["worker", "--url", &self.base, "--data-dir"]).arg(node.path("worker"));
+        command.env_clear().env("KEDGE_WORKER_KEY", &self.key);
+        command
+    }
+
     async fn send(&self, method: Method, path: &str, body: Vec<u8>) -> (u16, String) {
         let version = self.version.replace('+', "%2B");
         let url = format!("{}/kedge/v1/worker/leases{path}?name=w&version={version}", self.base);
@@ -70,7 +80,7 @@ impl Worker {
 
 async fn analyze(node: &TestNode, lease: &Value) -> Vec<u8> {
     let runner = Runner::new(Config::default().work, Cache::open(node.path("worker")).unwrap());
-    runner.run(lease["assignment"].clone()).await.unwrap()
+    runner.run(lease["assignment"].clone(), &|| Box::pin(async { false })).await.unwrap()
 }
 
 #[track_caller]
@@ -98,9 +108,8 @@ async fn a_worker_process_gives_the_result_of_a_node_until_its_key_is_deleted() 
     assert!(is_stalled().await);
 
     let health = kedge_rig::wait::free_addresses(1).unwrap()[0].to_string();
-    let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_kedge"));
-    command.args(["worker", "--url", &worker.base, "--health-listen", &health, "--data-dir"]);
-    command.arg(node.path("worker")).env_clear().env("KEDGE_WORKER_KEY", &worker.key);
+    let mut command = worker.command(&node);
+    command.args(["--health-listen", &health]);
     let mut process = Process::start(command, &node.path("log")).unwrap();
     let result = async |node: &TestNode| {
         let shown = node.wait_analyzed(&image.manifest.digest).await;
@@ -165,6 +174,43 @@ async fn only_the_holder_of_a_lease_can_upload_and_only_for_that_image() {
     assert_eq!(worker.post(&lease, "result", &result).await.0, 204);
     let job = node.admin.get(&format!("/kedge/v1/jobs/{}", lease["job"])).await.json();
     assert!(job["state"] == "done" && job["attempts"] == 1, "{job}");
+}
+
+/// The pulls of the stalled registry would time out only after several minutes.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_stalled_registry_does_not_block_a_worker() {
+    let (node, worker) = start(|_| {}).await;
+    let stalled = FakeRegistry::open().await;
+    let healthy = FakeRegistry::open().await;
+    add_stalled_images(&node, &stalled, &healthy).await;
+
+    let settings = node.path("worker.toml");
+    std::fs::write(&settings, "[work]\nanalyzer_count = 2\n").unwrap();
+    let mut command = worker.command(&node);
+    command.arg("--config").arg(settings);
+    let _process = Process::start(command, &node.path("log")).unwrap();
+
+    assert_stalled_jobs_give_way(&node, &healthy).await;
+}
+
+#[tokio::test]
+async fn only_jobs_of_other_registries_count_as_waiting() {
+    let (node, worker) = start(|_| {}).await;
+    let stalled = FakeRegistry::open().await;
+    let healthy = FakeRegistry::open().await;
+    add_stalled_images(&node, &stalled, &healthy).await;
+
+    let lease = worker.lease().await;
+    let path = format!("/{}/{}/queue", lease["job"], lease["epoch"]);
+    let queue = async |worker: &Worker| worker.send(Method::GET, &path, Vec::new()).await;
+    assert_eq!(queue(&worker).await, (200, r#"{"are_others_waiting":false}"#.into()));
+
+    add(&node, "robot", &debian()).await;
+    assert_eq!(queue(&worker).await, (200, r#"{"are_others_waiting":true}"#.into()));
+
+    let other = Worker { instance: "two", ..worker.clone() };
+    assert_rejected(queue(&other).await, 409, "lease_lost");
+    assert_eq!(queue(&Worker { key: PASSWORD.into(), ..worker.clone() }).await.0, 401);
 }
 
 #[tokio::test]

@@ -29,6 +29,11 @@ operations! {
         path(job: u64, epoch: u64), query: WorkerQuery,
         .status(204).limit(ConcurrencyLimit::Workers).headers(KEY).unaudited();
 
+    /// Ask whether a stalled analysis delays others (for `kedge worker` only)
+    GetAnalysisQueue: GET "/kedge/v1/worker/leases/{job}/{epoch}/queue", Open,
+        path(job: u64, epoch: u64), query: WorkerQuery => AnalysisQueue,
+        .limit(ConcurrencyLimit::Workers).headers(KEY);
+
     /// Upload the result of a leased analysis (for `kedge worker` only)
     FinishAnalysis: POST "/kedge/v1/worker/leases/{job}/{epoch}/result", Open,
         path(job: u64, epoch: u64), query: WorkerQuery, raw_body(Body::Bytes(RESULT_MEDIA_TYPE)),
@@ -83,6 +88,14 @@ pub struct AnalysisLease {
     /// The image, its registry credentials and the settings. The format changes between releases.
     #[cfg_attr(test, schema(value_type = Object))]
     pub assignment: serde_json::Value,
+}
+
+/// The queue behind a leased analysis.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
+pub struct AnalysisQueue {
+    /// Whether an analysis of another account or registry is waiting.
+    pub are_others_waiting: bool,
 }
 
 /// A failed attempt.

@@ -69,6 +69,7 @@ fn only_the_listed_routes_are_open() {
             "/kedge/v1/admission/{account}/{webhook}/{key}/pin",
             "/kedge/v1/worker/leases",
             "/kedge/v1/worker/leases/{job}/{epoch}/renewal",
+            "/kedge/v1/worker/leases/{job}/{epoch}/queue",
             "/kedge/v1/worker/leases/{job}/{epoch}/result",
             "/kedge/v1/worker/leases/{job}/{epoch}/failure",
             "/kedge/v1/worker/leases",

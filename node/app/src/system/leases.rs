@@ -14,8 +14,9 @@ use kedge_actors::limits::{POLL, WORKER_POLL};
 use kedge_actors::remote::dispatch::check_version;
 use kedge_actors::runtime::pool::JobError;
 use kedge_api::kedge::leases::{
-    AnalysisLease, FailAnalysis, FinishAnalysis, LeaseAnalysis, LeaseFailure, LeaseRequest,
-    LeaseResponse, Operations, ReleaseAnalyses, RenewAnalysis, WorkerQuery,
+    AnalysisLease, AnalysisQueue, FailAnalysis, FinishAnalysis, GetAnalysisQueue, LeaseAnalysis,
+    LeaseFailure, LeaseRequest, LeaseResponse, Operations, ReleaseAnalyses, RenewAnalysis,
+    WorkerQuery,
 };
 use kedge_api::operation::Operation as _;
 use kedge_model::audit::{self, Attempt, Origin};
@@ -44,6 +45,7 @@ pub(super) fn handlers() -> Handlers<Operations> {
     Handlers::new()
         .add_http(lease_analysis)
         .add_http(renew_analysis)
+        .add_http(get_analysis_queue)
         .add_http(finish_analysis)
         .add_http(fail_analysis)
         .add_http(release_analyses)
@@ -206,6 +208,16 @@ async fn renew_analysis(
     let (job, until) = (worker.held(cx, job, epoch)?, cx.system().dispatcher().lease_end());
     cx.propose(this_node(cx), Command::RenewLease { job: job.id, epoch: job.epoch, until }).await?;
     worker.register(cx).await
+}
+
+async fn get_analysis_queue(
+    cx: &Context,
+    mut request: Request,
+    GetAnalysisQueue { job, epoch, query }: GetAnalysisQueue,
+) -> Result<AnalysisQueue, AppError> {
+    let job = authenticate(cx, &mut request, query).await?.held(cx, job, epoch)?;
+    let are_others_waiting = cx.system().dispatcher().are_others_waiting(&job).await?;
+    Ok(AnalysisQueue { are_others_waiting })
 }
 
 async fn finish_analysis(
