@@ -56,7 +56,8 @@ pub struct BackupStatus {
     pub interval_minutes: u32,
     /// Existing backups, oldest first.
     pub kept: Vec<StoredBackup>,
-    /// The last failure on this node since it started. Cleared by the next success.
+    /// The last failure on this node since it started. Cleared by the next success on any
+    /// node.
     pub failure: Option<(Timestamp, String)>,
 }
 
@@ -157,7 +158,11 @@ impl Backups {
             true => self.list(&self.store().await?).await?,
             false => Vec::new(),
         };
+
+        let newest = LatestTimes::of(&kept, self.shared.now());
         let failure = self.memory.lock().failure.clone();
+        let failure = failure.filter(|(at, _)| !newest.has_success_after(*at));
+
         let (to, interval_minutes) = (options.to.clone(), options.interval_minutes);
         Ok(BackupStatus { to, interval_minutes, kept, failure })
     }

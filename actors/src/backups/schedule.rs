@@ -44,6 +44,11 @@ impl LatestTimes {
         self.made.max(self.restored).is_none_or(|at| at <= now)
     }
 
+    /// Returns true if a backup or a test restore has succeeded after `at`.
+    pub(super) fn has_success_after(self, at: Timestamp) -> bool {
+        self.completed.max(self.restored) > Some(at)
+    }
+
     pub(super) fn due(
         self,
         options: &BackupOptions,
@@ -100,6 +105,21 @@ pub(super) fn old<'a>(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_later_complete_backup_or_test_restore_ends_a_failure() {
+        let before = Some(Timestamp(1));
+        let failed_at = Timestamp(2);
+        let after = Some(Timestamp(3));
+        let is_ended = |completed, restored| {
+            LatestTimes { made: after, completed, restored }.has_success_after(failed_at)
+        };
+
+        assert!(!is_ended(None, None));
+        assert!(!is_ended(before, before));
+        assert!(is_ended(after, before));
+        assert!(is_ended(before, after));
+    }
 
     #[test]
     fn backups_take_priority_over_test_restores() {
