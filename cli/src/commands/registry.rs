@@ -268,6 +268,14 @@ fn show(
     output.list(session.out, "RegistryList", &rows, &columns())
 }
 
+/// Returns why the credentials do not work, or else why the last connection check failed.
+fn problem(row: &RegistryConfiguration) -> Option<&str> {
+    match &row.registry_problem {
+        Some(problem) => Some(&problem.message),
+        None => row.registry_check.as_ref()?.failure.as_deref(),
+    }
+}
+
 fn columns() -> [Column<RegistryConfiguration>; 9] {
     [
         column("REGISTRY", |row| row.registry.as_str().into()),
@@ -275,9 +283,7 @@ fn columns() -> [Column<RegistryConfiguration>; 9] {
         column("TYPE", |row| row.registry_type.as_str().into()),
         column("USER", |row| row.registry_user.as_str().into()),
         spare("VERIFY TLS", |row| if row.registry_verify { "yes".into() } else { "no".into() }),
-        wraps("PROBLEM", |row| {
-            row.registry_problem.as_ref().map_or("–", |problem| problem.message.as_str()).into()
-        }),
+        wraps("PROBLEM", |row| problem(row).unwrap_or("–").into()),
         column("UPDATED", |row| text::age(row.last_updated).into()),
         wide("ACCOUNT", |row| row.account_name.as_str().into()),
         wide("PULLS LEFT", |row| match &row.registry_pull_budget {
