@@ -120,7 +120,7 @@ fn permission_hint(refusal: &Refusal) -> Option<String> {
     let (account, needed) = needed.split_once(" action=")?;
     let permission = needed.split_whitespace().next()?;
     Some(match account {
-        "system" => "only members of the admin account can do this".to_owned(),
+        "system" => "this needs a role in the admin account that has the permission".to_owned(),
         _ => format!(
             "'kedgectl role why USER {permission} --account {account}' shows which roles allow it"
         ),
