@@ -326,7 +326,14 @@ pub const LONG_WAIT: Duration = Duration::from_secs(15);
 pub const STALL_TIMEOUT: Duration = Duration::from_secs(15);
 /// How often a pull is checked for a stall.
 pub const STALL_POLL_INTERVAL: Duration = Duration::from_secs(5);
-/// How long the jobs of a stalled registry are postponed.
+/// A registry is failing after this many pulls in a row have stalled or ended in an outage.
+pub const BAD_PULLS_MAX: u32 = 2;
+/// A registry's bad pulls are forgotten after this long without another one.
+pub const BAD_PULL_MEMORY: Duration = Duration::from_secs(30 * 60);
+/// Until an analysis that no user waits for is this old, an outage of its registry does not cost
+/// an attempt.
+pub const OUTAGE_PATIENCE_MS: i64 = 24 * 3_600_000;
+/// How long the jobs of a failing registry are postponed.
 pub const STALL_PAUSE: Duration = Duration::from_secs(60);
 /// Waiting jobs that a stalled pull searches for a job of another registry. Accounts take turns in
 /// this list.

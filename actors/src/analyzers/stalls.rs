@@ -1,17 +1,21 @@
-//! Keeps a registry that stops sending from occupying the analyzer pool or a remote worker.
+//! Keeps a failing registry from occupying the analyzer pool or a remote worker.
 //!
-//! A pull is *stalled* while it has received nothing for [`STALL_TIMEOUT`]. The first stalled pull of
-//! a registry continues until its normal timeouts, but does not count against the pool's permits. A
-//! further one is postponed if jobs of other registries are waiting, and so are the registry's next
-//! jobs. Some proxies are slow to send a layer's first byte, so no pull fails because of a stall.
+//! A pull is *bad* if it stalls, which means that it receives nothing for [`STALL_TIMEOUT`], or if it
+//! ends in an outage of the registry. A registry is *failing* after [`BAD_PULLS_MAX`] bad pulls in a
+//! row. One of its pulls always continues, and does not count against the permits. The others are
+//! postponed while jobs of other registries are waiting. Some proxies are slow to send a layer's
+//! first byte, so no pull fails because of a stall.
 
-use crate::limits::{STALL_PAUSE, STALL_POLL_INTERVAL, STALL_TIMEOUT};
-use crate::runtime::fault::Fault;
+use crate::limits::{
+    BAD_PULL_MEMORY, BAD_PULLS_MAX, STALL_PAUSE, STALL_POLL_INTERVAL, STALL_TIMEOUT,
+};
+use crate::runtime::fault::{Fault, is_outage};
 use crate::runtime::pool::JobError;
 use kedge_model::tokens::AccountName;
 use kedge_source::progress::Progress;
 use parking_lot::Mutex;
 use std::collections::{HashMap, HashSet};
+use std::time::Duration;
 use tokio::time::Instant;
 
 /// An account and a registry host. Each account has its own proxy and mirrors.
@@ -22,14 +26,14 @@ pub(crate) struct Activity(Mutex<ActivityState>);
 
 struct ActivityState {
     last_step: Instant,
-    is_resolved: bool,
+    is_looked_up: bool,
     open_layer_count: usize,
 }
 
 impl Default for Activity {
     fn default() -> Self {
         let state =
-            ActivityState { last_step: Instant::now(), is_resolved: false, open_layer_count: 0 };
+            ActivityState { last_step: Instant::now(), is_looked_up: false, open_layer_count: 0 };
         Self(Mutex::new(state))
     }
 }
@@ -40,40 +44,42 @@ impl Activity {
         state.last_step = Instant::now();
 
         match step {
-            Progress::Resolved { .. } => state.is_resolved = true,
+            Progress::LookedUp => state.is_looked_up = true,
             Progress::LayerStarted { .. } => state.open_layer_count += 1,
             Progress::LayerDone { .. } => {
                 state.open_layer_count = state.open_layer_count.saturating_sub(1)
             }
             Progress::Squashing => state.open_layer_count = 0,
-            Progress::LayerCached { .. } | Progress::LayerRead { .. } => {}
+            Progress::Resolved { .. }
+            | Progress::LayerCached { .. }
+            | Progress::LayerRead { .. } => {}
         }
     }
 
-    /// Waiting for memory, and the work after the last layer, do not depend on the registry.
-    fn is_stalled(&self) -> bool {
+    /// Returns how long the pull has been waiting for the registry. Waiting for memory, and the
+    /// work after the last layer, do not count.
+    fn silence(&self) -> Duration {
         let state = self.0.lock();
-        let needs_registry = !state.is_resolved || state.open_layer_count > 0;
-        needs_registry && state.last_step.elapsed() >= STALL_TIMEOUT
+        let needs_registry = !state.is_looked_up || state.open_layer_count > 0;
+        if needs_registry { state.last_step.elapsed() } else { Duration::ZERO }
     }
 }
 
-/// The stalled registries of one node or remote worker.
+/// A registry's bad pulls since its last good one.
+struct BadPulls {
+    count: u32,
+    last_at: Instant,
+    /// Until this time, other jobs are assumed to be waiting, which saves a search of the queue
+    /// for each job.
+    paused_until: Instant,
+}
+
+/// The failing registries of one node or remote worker.
 #[derive(Default)]
 pub(crate) struct Stalls {
-    /// The registries that have a stalled pull without a permit.
+    /// The registries that have a pull without a permit.
     exempt: Mutex<HashSet<Origin>>,
-    /// The time until which each registry's jobs are postponed.
-    paused_until: Mutex<HashMap<Origin, Instant>>,
-}
-
-/// Exempts one pull from the permits until it is dropped.
-struct Exemption<'a>(&'a Stalls, &'a Origin);
-
-impl Drop for Exemption<'_> {
-    fn drop(&mut self) {
-        self.0.exempt.lock().remove(self.1);
-    }
+    bad_pulls: Mutex<HashMap<Origin, BadPulls>>,
 }
 
 impl Stalls {
@@ -89,116 +95,130 @@ impl Stalls {
         are_others_waiting: impl Fn() -> F,
         pull: impl Future<Output = Result<T, Fault>>,
     ) -> Result<T, JobError> {
-        tokio::select! {
-            biased;
-            () = self.watch(origin, activity, are_others_waiting) => Err(postponed(&origin.1)),
-            result = pull => Ok(result?),
+        let mut watch = Watch { stalls: self, origin, is_exempt: false, is_bad: false };
+        if watch.must_give_way(&are_others_waiting).await {
+            return Err(postponed(&origin.1));
         }
+
+        let result = tokio::select! {
+            () = watch.follow(activity, &are_others_waiting) => return Err(postponed(&origin.1)),
+            result = pull => result.map_err(JobError::from),
+        };
+
+        match &result {
+            Ok(_) if !watch.is_bad => drop(self.bad_pulls.lock().remove(origin)),
+            Err(error) if is_outage(&error.code) => watch.count_as_bad(),
+            Ok(_) | Err(_) => {}
+        }
+        result
     }
 
-    /// Follows a pull, and returns when it must be postponed.
-    async fn watch<F: Future<Output = bool>>(
-        &self,
-        origin: &Origin,
-        activity: &Activity,
-        are_others_waiting: impl Fn() -> F,
-    ) {
-        if self.is_paused(origin) {
-            return;
-        }
+    fn is_failing(&self, origin: &Origin) -> bool {
+        let mut bad_pulls = self.bad_pulls.lock();
+        bad_pulls.retain(|_, bad| bad.last_at.elapsed() < BAD_PULL_MEMORY);
+        bad_pulls.get(origin).is_some_and(|bad| bad.count >= BAD_PULLS_MAX)
+    }
 
-        let mut exemption = None;
+    fn is_paused(&self, origin: &Origin) -> bool {
+        self.bad_pulls.lock().get(origin).is_some_and(|bad| bad.paused_until > Instant::now())
+    }
+
+    fn pause(&self, origin: &Origin) {
+        if let Some(bad) = self.bad_pulls.lock().get_mut(origin) {
+            bad.paused_until = Instant::now() + STALL_PAUSE;
+        }
+    }
+}
+
+/// One running pull.
+struct Watch<'a> {
+    stalls: &'a Stalls,
+    origin: &'a Origin,
+    is_exempt: bool,
+    is_bad: bool,
+}
+
+impl Watch<'_> {
+    /// Returns when the pull must be postponed. A pull that receives data is never postponed.
+    async fn follow<F: Future<Output = bool>>(
+        &mut self,
+        activity: &Activity,
+        are_others_waiting: &impl Fn() -> F,
+    ) {
         loop {
             tokio::time::sleep(STALL_POLL_INTERVAL).await;
-            if !activity.is_stalled() {
-                exemption = None;
-                continue;
+            let silence = activity.silence();
+
+            if silence >= STALL_TIMEOUT {
+                self.count_as_bad();
+                self.try_exempt();
+            } else if !self.stalls.is_failing(self.origin) {
+                self.end_exemption();
             }
 
-            exemption = exemption.or_else(|| self.try_exempt(origin));
-            if exemption.is_none() && are_others_waiting().await {
-                self.paused_until.lock().insert(origin.clone(), Instant::now() + STALL_PAUSE);
+            if silence >= STALL_POLL_INTERVAL && self.must_give_way(are_others_waiting).await {
                 return;
             }
         }
     }
 
-    fn try_exempt<'a>(&'a self, origin: &'a Origin) -> Option<Exemption<'a>> {
-        let is_first = self.exempt.lock().insert(origin.clone());
-        is_first.then(|| Exemption(self, origin))
+    async fn must_give_way<F: Future<Output = bool>>(
+        &mut self,
+        are_others_waiting: &impl Fn() -> F,
+    ) -> bool {
+        if !self.stalls.is_failing(self.origin) || self.try_exempt() {
+            return false;
+        }
+        if self.stalls.is_paused(self.origin) {
+            return true;
+        }
+
+        let are_waiting = are_others_waiting().await;
+        if are_waiting {
+            self.stalls.pause(self.origin);
+        }
+        are_waiting
     }
 
-    /// A pause ends early if the registry's first stalled pull continues or ends.
-    fn is_paused(&self, origin: &Origin) -> bool {
-        let mut paused_until = self.paused_until.lock();
-        paused_until
-            .retain(|origin, until| *until > Instant::now() && self.exempt.lock().contains(origin));
-        paused_until.contains_key(origin)
+    fn count_as_bad(&mut self) {
+        if std::mem::replace(&mut self.is_bad, true) {
+            return;
+        }
+
+        let now = Instant::now();
+        let none = BadPulls { count: 0, last_at: now, paused_until: now };
+        let mut bad_pulls = self.stalls.bad_pulls.lock();
+        let bad = bad_pulls.entry(self.origin.clone()).or_insert(none);
+        bad.count = bad.count.saturating_add(1);
+        bad.last_at = now;
+    }
+
+    /// Returns false if another pull of the registry is exempt.
+    fn try_exempt(&mut self) -> bool {
+        self.is_exempt = self.is_exempt || self.stalls.exempt.lock().insert(self.origin.clone());
+        self.is_exempt
+    }
+
+    fn end_exemption(&mut self) {
+        if std::mem::take(&mut self.is_exempt) {
+            self.stalls.exempt.lock().remove(self.origin);
+        }
+    }
+}
+
+impl Drop for Watch<'_> {
+    fn drop(&mut self) {
+        self.end_exemption();
     }
 }
 
 /// The error postpones the job without counting the attempt.
 fn postponed(registry: &str) -> JobError {
-    let message = format!("pulls from registry {registry} are stalled; other registries go first");
+    let message =
+        format!("pulls from registry {registry} are stalled or failing; other registries go first");
     let fault = Fault::transient("registry_timeout", 504, message);
     JobError { wait: Some(STALL_PAUSE), ..fault.into() }
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use futures::FutureExt as _;
-    use std::future::ready;
-    use std::pin::{Pin, pin};
-
-    fn origin(host: &str) -> Origin {
-        ("admin".into(), host.to_owned())
-    }
-
-    /// Returns true if the watch ends within twice the timeout.
-    async fn is_postponed(watch: Pin<&mut impl Future<Output = ()>>) -> bool {
-        tokio::time::timeout(STALL_TIMEOUT * 2, watch).await.is_ok()
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn the_first_stalled_pull_is_exempt_until_it_continues() {
-        let stalls = Stalls::default();
-        let origin = origin("slow.example");
-        let activity = Activity::default();
-        let mut watch = pin!(stalls.watch(&origin, &activity, || ready(true)));
-
-        assert!(!is_postponed(watch.as_mut()).await);
-        assert_eq!(stalls.exempt_count(), 1);
-
-        // The pull now waits for memory.
-        activity.record(&Progress::Resolved { layers: 1, bytes: 9 });
-        assert!(!is_postponed(watch.as_mut()).await);
-        assert_eq!(stalls.exempt_count(), 0);
-
-        activity.record(&Progress::LayerStarted { index: 0, bytes: 9 });
-        assert!(!is_postponed(watch.as_mut()).await);
-        assert_eq!(stalls.exempt_count(), 1);
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn further_pulls_give_way_only_to_other_registries() {
-        let stalls = Stalls::default();
-        let slow = origin("slow.example");
-        let healthy = origin("healthy.example");
-        let activity = Activity::default();
-        let watch = |origin, are_others_waiting| {
-            stalls.watch(origin, &activity, move || ready(are_others_waiting))
-        };
-        let mut first = Box::pin(watch(&slow, true));
-        assert!(!is_postponed(first.as_mut()).await);
-
-        assert!(!is_postponed(pin!(watch(&slow, false))).await);
-        assert!(is_postponed(pin!(watch(&slow, true))).await);
-
-        assert!(watch(&slow, false).now_or_never().is_some(), "the next job does not start");
-        assert!(watch(&healthy, true).now_or_never().is_none());
-
-        drop(first);
-        assert!(watch(&slow, false).now_or_never().is_none(), "the pause has ended");
-    }
-}
+mod tests;

@@ -30,7 +30,7 @@ impl Layers {
             *all = vec![Layer::default(); layers.min(PROGRESS_LAYERS_MAX)];
         }
         let place = match step {
-            Step::Resolved { .. } | Step::Squashing => None,
+            Step::Resolved { .. } | Step::LookedUp | Step::Squashing => None,
             Step::LayerCached { index }
             | Step::LayerStarted { index, .. }
             | Step::LayerRead { index, .. }
@@ -44,7 +44,7 @@ impl Layers {
                     layer.read_bytes = layer.size_bytes;
                     layer.is_done = true;
                 }
-                Step::Resolved { .. } | Step::Squashing => {}
+                Step::Resolved { .. } | Step::LookedUp | Step::Squashing => {}
             }
         }
         drop(all);

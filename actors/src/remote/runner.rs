@@ -52,7 +52,7 @@ impl Runner {
         blocking(probe).await.unwrap_or(false)
     }
 
-    /// Returns the number of running assignments that only wait for a stalled registry, and need
+    /// Returns the number of running assignments that only wait for a failing registry, and need
     /// no permit.
     #[must_use]
     pub fn exempt_count(&self) -> usize {

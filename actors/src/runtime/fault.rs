@@ -46,6 +46,15 @@ impl Fault {
     }
 }
 
+/// Returns true if an error code means that a registry is unavailable for now.
+#[must_use]
+pub fn is_outage(code: &str) -> bool {
+    matches!(
+        code,
+        "registry_unreachable" | "registry_timeout" | "registry_unavailable" | "rate_limited"
+    )
+}
+
 impl From<StateError> for Fault {
     fn from(error: StateError) -> Self {
         Self::permanent("state_unreadable", 500, error.to_string())

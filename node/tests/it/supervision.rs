@@ -1,6 +1,8 @@
 //! The supervision tree: restarts after panics, isolation between registries, and their status.
 
 use kedge_app::limits::REJECTIONS_PER_HOUR_MAX;
+use kedge_model::job::JobKind;
+use kedge_state::schedule;
 use kedge_testkit::image::{Image, ImageBuilder, debian};
 use kedge_testkit::node::TestNode;
 use kedge_testkit::registry::FakeRegistry;
@@ -234,7 +236,7 @@ pub(crate) async fn assert_stalled_jobs_give_way(node: &TestNode, healthy: &Fake
     node.analyze(&healthy.push("team/app", "1", &debian())).await;
 
     let jobs = node.admin.get("/kedge/v1/jobs").await.text;
-    assert!(jobs.contains("are stalled; other registries go first"), "{jobs}");
+    assert!(jobs.contains("are stalled or failing; other registries go first"), "{jobs}");
     assert!(!jobs.contains("\"parked\""), "{jobs}");
 }
 
@@ -247,6 +249,25 @@ async fn a_stalled_registry_does_not_block_the_analyses_of_another() {
 
     add_stalled_images(&node, &stalled, &healthy).await;
     assert_stalled_jobs_give_way(&node, &healthy).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_outage_postpones_the_analysis_of_a_watched_image() {
+    let node = TestNode::start().await;
+    let registry = FakeRegistry::open().await;
+    let image = ImageBuilder::new().layer(&[("file", b"text")]).build();
+    registry.limit(&image.blobs[0].digest, 1);
+    registry.push("team/app", "1", &image);
+    watch_repository(&node, &registry).await;
+
+    let has_warning = |diagnosis: &Value| {
+        node.node().system().tasks().run_now("check_watches");
+        diagnosis.to_string().contains("analyses are waiting for a registry")
+    };
+    node.admin.until(DOCTOR, has_warning).await;
+
+    let job = node.node().handle().read(|view| schedule::delayed(view, JobKind::Analyze, 1));
+    assert_eq!(job.unwrap()[0].attempts, 0);
 }
 
 #[tokio::test(flavor = "multi_thread")]

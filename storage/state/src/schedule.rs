@@ -141,6 +141,17 @@ pub(crate) fn woken(
     Ok(jobs)
 }
 
+/// Returns up to `limit` jobs of `kind` that wait for a retry, earliest first.
+pub fn delayed(view: &dyn View, kind: JobKind, limit: usize) -> Result<Vec<Job>, StateError> {
+    let keys = row::keys(view, &at::jobs_delayed(kind), limit)?;
+
+    let mut jobs = Vec::new();
+    for (_, id) in keys.iter().filter_map(|key| read_delayed(key)) {
+        jobs.extend(row::get::<Job>(view, at::job(id))?);
+    }
+    Ok(jobs)
+}
+
 /// [`next`] for a cluster without a version. Within a priority, jobs that are not yet due sort
 /// after due jobs, so reading a few jobs per priority is enough and bounds the work.
 fn next_of_one_queue(

@@ -213,6 +213,7 @@ impl PreparedTarget {
         let Self { image, reading, squash, admission } = self;
         let _stop = CancelOnDrop(reading.cancel.clone());
         let (known, unread) = reading.look_up(&image).await?;
+        (reading.progress)(Progress::LookedUp);
         let layers_cached = known.len();
         let bytes = unread.iter().map(|wanted| wanted.layer.size).fold(0, u64::saturating_add);
         let _room = match admission.filter(|_| !unread.is_empty()) {

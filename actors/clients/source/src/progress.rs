@@ -16,6 +16,8 @@ pub enum Progress {
         /// Zero-based, starting at the base layer.
         index: usize,
     },
+    /// All layers are looked up in the cache. The others are read as soon as there is memory.
+    LookedUp,
     LayerStarted {
         index: usize,
         /// Compressed size; 0 if unknown.

@@ -3,8 +3,9 @@
 //! The lease is timed on the local monotonic clock, never by comparing timestamps. A node that
 //! cannot renew for a full lease duration has lost the lease and stops the work.
 
-use super::{JobError, Work};
-use crate::limits::{REPORT_RETRY_MAX, REPORT_RETRY_MIN};
+use super::{JobError, Work, is_awaited};
+use crate::limits::{OUTAGE_PATIENCE_MS, REPORT_RETRY_MAX, REPORT_RETRY_MIN, STALL_PAUSE};
+use crate::runtime::fault::is_outage;
 use crate::runtime::shared::Shared;
 use crate::runtime::task::{AbortOnDrop, Backoff, panic_text};
 use kedge_cluster::ProposeError;
@@ -96,8 +97,14 @@ pub(super) async fn hold<W: Work>(
 /// Logs a failed attempt. Returns the command that reports it, and whether the attempt counts.
 pub(crate) fn after_failure(shared: &Shared, job: &Job, error: JobError) -> (Command, bool) {
     tracing::warn!(job = job.id.0, code = error.code, error = error.message, "job failed");
+
+    // Nobody would add such an image again after the outage.
+    let is_patient =
+        !is_awaited(job.priority) && shared.now() < job.created_at.plus_ms(OUTAGE_PATIENCE_MS);
+    let wait = error.wait.or((is_patient && is_outage(&error.code)).then_some(STALL_PAUSE));
+
     let failure = Failure { code: error.code, message: error.message };
-    match error.wait.filter(|_| supports_postponing(shared)) {
+    match wait.filter(|_| supports_postponing(shared)) {
         Some(wait) => (postponed(shared, job, failure, wait), false),
         None => {
             let transient = error.transient;
@@ -111,7 +118,7 @@ fn supports_postponing(shared: &Shared) -> bool {
     shared.handle.read(version::level).is_ok_and(|level| level >= reach::LEVEL)
 }
 
-/// Returns the command that postpones a job for the delay that a registry requested.
+/// Returns the command that postpones a job without counting the attempt.
 fn postponed(shared: &Shared, job: &Job, failure: Failure, wait: Duration) -> Command {
     let until = shared.now().plus_ms(i64::try_from(wait.as_millis()).unwrap_or(i64::MAX));
     let change = reach::Change::Wait { job: job.id, epoch: job.epoch, failure, until };

@@ -60,6 +60,7 @@ pub(super) fn sink(stage: &Arc<Stage>) -> ProgressSink {
             }
             Progress::Squashing => stage.detail("merging layers"),
             Progress::LayerCached { .. }
+            | Progress::LookedUp
             | Progress::LayerStarted { .. }
             | Progress::LayerDone { .. } => {}
         }

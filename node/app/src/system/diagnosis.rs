@@ -24,19 +24,22 @@ use kedge_actors::feeds::age::FeedAge;
 use kedge_actors::feeds::driver::FeedDriver;
 use kedge_actors::feeds::statements::FeedStatements;
 use kedge_actors::limits::FEED_STALE_MS;
+use kedge_actors::runtime::fault::is_outage;
 use kedge_api::kedge::actors::Actor;
 use kedge_artifact::time::{DAY_MS, Timestamp};
 use kedge_cluster::status::ClusterStatus;
 use kedge_model::feed::DriverReport;
-use kedge_model::job::JobState;
+use kedge_model::job::{Job, JobKind, JobState};
 use kedge_model::permission::Permission;
-use kedge_state::{driver, feed};
+use kedge_state::{driver, feed, schedule};
 use serde::de::DeserializeOwned;
 use std::sync::Arc;
 use std::time::Duration;
 
 /// The maximum number of failing feeds in a message. `kedgectl feed list` shows all of them.
 const LISTED_FEEDS_MAX: usize = 3;
+/// The number of delayed analyses that are searched for an outage of a registry.
+const DELAYED_JOBS_MAX: usize = 100;
 /// Certificates are valid for 30 days and renew after 15.
 const CERTIFICATE_LEFT_MS_MIN: i64 = 5 * DAY_MS;
 const BACKUP_STATUS_TIMEOUT: Duration = Duration::from_secs(10);
@@ -93,6 +96,8 @@ struct Facts {
     drivers: Vec<FeedDriver>,
     reports: Vec<DriverReport>,
     parked_count: u64,
+    /// Some of the analyses that wait for a retry.
+    delayed: Vec<Job>,
     actors: Vec<NodeResponse<Vec<Actor>>>,
     backups: Result<BackupStatus, String>,
     warnings: Arc<Warnings>,
@@ -292,6 +297,13 @@ fn jobs(facts: &Facts, report: Report<'_>) {
              retry ID'",
         );
     }
+
+    let mut failures = facts.delayed.iter().filter_map(|job| job.failure.as_ref());
+    if let Some(outage) = failures.find(|failure| is_outage(&failure.code)) {
+        let text = format!("analyses are waiting for a registry: {}", outage.message);
+        let advice = "check the registry; 'kedgectl job list -o wide' shows the waiting jobs";
+        report(Level::Warn, text, advice);
+    }
 }
 
 fn backups(facts: &Facts, report: Report<'_>) {
@@ -374,6 +386,9 @@ pub(crate) async fn diagnose(cx: &Context, caller: &Identity) -> Result<Vec<Find
         drivers: cx.system().feeds().drivers()?,
         reports: cx.handle().read(driver::reports)?,
         parked_count: parked.map(|(_, _, count)| count).sum(),
+        delayed: cx
+            .handle()
+            .read(|view| schedule::delayed(view, JobKind::Analyze, DELAYED_JOBS_MAX))?,
         actors: query_reachable(cx, &NodeQuery::Actors).await,
         backups,
         warnings: warnings::load(cx, false).await?,
@@ -434,6 +449,7 @@ mod tests {
             drivers: Vec::new(),
             reports: Vec::new(),
             parked_count: 0,
+            delayed: Vec::new(),
             actors: Vec::new(),
             backups: Ok(backups),
             warnings: Arc::default(),
