@@ -5,17 +5,19 @@
 #![no_main]
 
 use kedge_catalogers::binary::BinaryScanner;
-use kedge_catalogers::{Captured, Found, SelectedReader, Selection};
+use kedge_catalogers::{CatalogResult, CatalogerInput, SelectedReader, Selection};
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| {
     let split = input.iter().position(|byte| *byte == b'\n').unwrap_or(input.len());
     let Ok(path) = std::str::from_utf8(&input[..split]) else { return };
     let bytes = input.get(split + 1..).unwrap_or_default();
     let found = match Selection::all().select(path, 0o755, bytes.len() as u64) {
-        Some(SelectedReader::Whole { cataloger, .. }) => (cataloger.catalog)(Captured { path, bytes }),
+        Some(SelectedReader::Whole { cataloger, .. }) => {
+            (cataloger.catalog)(CatalogerInput { path, bytes })
+        }
         Some(SelectedReader::Head { cataloger, bytes: wanted }) => {
             let head = usize::try_from(wanted).unwrap_or(usize::MAX).min(bytes.len());
-            (cataloger.catalog)(Captured { path, bytes: &bytes[..head] })
+            (cataloger.catalog)(CatalogerInput { path, bytes: &bytes[..head] })
         }
         Some(SelectedReader::Binary) => scan(path, bytes),
         // Fuzz inputs are never large enough to be skimmed.
@@ -25,7 +27,7 @@ libfuzzer_sys::fuzz_target!(|input: &[u8]| {
 });
 
 /// Checks that the scanner's result does not depend on the chunk size.
-fn scan(path: &str, bytes: &[u8]) -> Found {
+fn scan(path: &str, bytes: &[u8]) -> CatalogResult {
     let scan = |size: usize| {
         let mut scanner = BinaryScanner::new(path);
         bytes.chunks(size).for_each(|chunk| scanner.feed(chunk));
@@ -36,7 +38,7 @@ fn scan(path: &str, bytes: &[u8]) -> Found {
     whole
 }
 
-fn check(found: &Found) {
+fn check(found: &CatalogResult) {
     for package in &found.packages {
         assert!(!package.name.is_empty(), "{package:?}");
     }

@@ -5,12 +5,12 @@
 
 #![no_main]
 
-use kedge_layers::extras::ExtrasSpec;
+use kedge_artifact::sbom::TargetKind;
 use kedge_layers::captured::replay;
 use kedge_layers::decode::Encoding;
-use kedge_layers::layer::{Expected, LayerFacts, Limits, read_layer};
+use kedge_layers::extras::ExtrasSpec;
+use kedge_layers::layer::{LayerExpectation, LayerFacts, Limits, read_layer};
 use kedge_layers::tree::{ImageInfo, SquashOptions, squash};
-use kedge_artifact::sbom::TargetKind;
 use std::sync::Arc;
 
 const BLOCK: usize = 512;
@@ -22,7 +22,8 @@ libfuzzer_sys::fuzz_target!(|input: &[u8]| {
     let spec = ExtrasSpec { secrets: Some(Vec::new()), accounts: true, ..ExtrasSpec::none() };
     let extras = spec.compile().expect("the rules are built in");
     let limits = Limits { capture: true, extras, ..Limits::default() };
-    let read = |bytes: &[u8]| read_layer(bytes, Encoding::Detect, &Expected::default(), &limits);
+    let read =
+        |bytes: &[u8]| read_layer(bytes, Encoding::Detect, &LayerExpectation::default(), &limits);
     let _ = read(input);
     let bytes = checked(input);
     let Ok(facts) = read(&bytes) else { return };
@@ -33,7 +34,11 @@ libfuzzer_sys::fuzz_target!(|input: &[u8]| {
     let options = SquashOptions { extras: limits.extras.clone(), ..SquashOptions::default() };
     let once = squash(&image, &layers, &options).expect("one layer is within the limit");
     let again = squash(&image, &twice, &options).expect("two layers are within the limit");
-    assert_eq!(once.files.len(), again.files.len(), "applying a layer twice changed the file count");
+    assert_eq!(
+        once.files.len(),
+        again.files.len(),
+        "applying a layer twice changed the file count"
+    );
 });
 
 fn check_replay(facts: &LayerFacts, limits: &Limits) {
