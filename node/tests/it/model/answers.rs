@@ -3,6 +3,7 @@
 use super::world::{LENIENT_TAG, Name, SOURCE_REPOSITORY, Verdict};
 use super::{Scenario, text};
 use crate::admission::{answer, pod};
+use kedge_state::build;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -35,6 +36,7 @@ impl Scenario {
 
         for index in 0..world.images.len() {
             let Some(verdict) = world.worst_verdict(index) else { continue };
+            answers.insert(format!("mark of image {index}"), json!(world.is_superseded(index)));
             if world.is_superseded(index) {
                 answers.insert(format!("verdict of image {index}"), Value::Null);
                 answers.insert(format!("alert of image {index}"), json!(false));
@@ -97,6 +99,7 @@ impl Scenario {
             let has_alert =
                 rows(&alerts, "alerts").iter().any(|it| it["image_digest"] == *image.id);
 
+            answers.insert(format!("mark of image {index}"), json!(self.is_marked(&image.id)));
             answers.insert(format!("verdict of image {index}"), verdict(row(&image.id)));
             answers.insert(format!("verdict under name of {index}"), json!(under_name));
             answers.insert(format!("alert of image {index}"), json!(has_alert));
@@ -114,6 +117,14 @@ impl Scenario {
             answers.insert("workload".to_owned(), verdict(workloads.pointer("/rows/0/images/0")));
         }
         answers
+    }
+
+    /// Lists show a superseded build as soon as it runs, but reports wait until its mark is removed.
+    fn is_marked(&self, digest: &str) -> bool {
+        let digest = digest.parse().unwrap();
+        let handle = self.node().node().handle();
+        let mark = handle.read(|view| build::supersession(view, &"admin".into(), &digest));
+        mark.unwrap().is_some()
     }
 
     /// Waits until the lists are right.
