@@ -98,7 +98,7 @@ pub(super) async fn hold<W: Work>(
 pub(crate) fn after_failure(shared: &Shared, job: &Job, error: JobError) -> (Command, bool) {
     tracing::warn!(job = job.id.0, code = error.code, error = error.message, "job failed");
 
-    // Nobody would add such an image again after the outage.
+    // No user is waiting who would add the image again after the outage.
     let is_patient =
         !is_awaited(job.priority) && shared.now() < job.created_at.plus_ms(OUTAGE_PATIENCE_MS);
     let wait = error.wait.or((is_patient && is_outage(&error.code)).then_some(STALL_PAUSE));
