@@ -78,7 +78,8 @@ async fn write(raft: Raft<TypeConfig, Machine>, batch: Vec<Proposal>) {
     let written = raft.client_write_many(commands.collect::<Vec<_>>()).await;
     let mut failed = EngineError::Stopped("the node is stopping".to_owned());
     let mut answers = match written {
-        Ok(answers) => Some(answers),
+        // The stream ends at its first fatal error, and would panic if it were polled again.
+        Ok(answers) => Some(answers.fuse()),
         Err(fatal) => {
             failed = fatal.into();
             None
