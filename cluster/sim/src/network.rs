@@ -37,13 +37,20 @@ impl LinkConditions {
         Self { delay_ms: (1, 4), lost_per_mille: 0, repeated_per_mille: 0, late_per_mille: 0 };
 }
 
-/// Alters messages in transit, to test that the invariants detect the effect.
+/// Alters messages in transit, to test how the cluster and the invariants react.
 pub trait Tamper: Send {
     /// Returns a forged response, or `None` to deliver the request.
-    fn request(&mut self, from: NodeId, to: NodeId, request: &mut Request) -> Option<Answer>;
+    fn request(&mut self, _from: NodeId, _to: NodeId, _request: &mut Request) -> Option<Answer> {
+        None
+    }
 
-    /// Observes a response on its way to `to`.
-    fn answer(&mut self, from: NodeId, to: NodeId, answer: &Answer);
+    /// Returns true if the request is lost.
+    fn loses(&mut self, _request: &Request) -> bool {
+        false
+    }
+
+    /// Observes a response on its way to the caller.
+    fn answer(&mut self, _from: NodeId, _to: NodeId, _answer: &Answer) {}
 }
 
 pub enum Delivery {
@@ -277,6 +284,10 @@ impl Inner {
         waiting: ResponseSlot,
     ) {
         let name = name(&request);
+        if self.tamper.as_mut().is_some_and(|tamper| tamper.loses(&request)) {
+            return self.events.push(format!("net {from} > {to} {name} lost"));
+        }
+
         if let Some(mut tamper) = self.tamper.take() {
             let forged = tamper.request(from, to, &mut request);
             self.tamper = Some(tamper);

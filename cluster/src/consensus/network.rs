@@ -32,8 +32,8 @@ use crate::limits::{APPENDS_IN_FLIGHT_MAX, PIECE_BYTES_MAX, SNAPSHOT_PIECES_IN_F
 const APPEND_TIMEOUT: Duration = Duration::from_secs(4);
 /// Allows for one snapshot piece on a slow link.
 const PIECE_TIMEOUT: Duration = Duration::from_secs(30);
-/// Loading a snapshot is slow: about 25 MB/s was measured.
-const INSTALL_TIMEOUT: Duration = Duration::from_secs(900);
+/// The slowest rate at which a follower is expected to load a snapshot: a tenth of the measured rate.
+const INSTALL_BYTES_PER_S_MIN: u64 = 2_500_000;
 
 type Rpc = RPCError<TypeConfig>;
 
@@ -137,7 +137,7 @@ impl Peer {
         }
         let install =
             Request::SnapshotInstall { digest, vote: message::encode_snapshot_vote(vote) };
-        let answer = self.bulk(install, INSTALL_TIMEOUT).await?;
+        let answer = self.bulk(install, install_timeout(total)).await?;
         let Answer::Raft(body) = answer else { return Err(self.unexpected(&answer)) };
         message::decode_installed(&body).map_err(|error| self.malformed(&error))
     }
@@ -156,6 +156,14 @@ impl Peer {
             "snapshot piece ends at {end}, but the peer acknowledged only {reached}"
         )))
     }
+}
+
+/// Returns how long to wait for a follower to load a snapshot.
+///
+/// A follower that loses power meanwhile never responds, and receives no entries until this time has
+/// passed. A follower that is only slower keeps loading, and acknowledges the next attempt.
+fn install_timeout(snapshot_bytes: u64) -> Duration {
+    PIECE_TIMEOUT + Duration::from_secs(snapshot_bytes / INSTALL_BYTES_PER_S_MIN)
 }
 
 fn kind_of(answer: &Answer) -> &'static str {

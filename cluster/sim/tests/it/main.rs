@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, clippy::print_stdout, reason = "test code")]
 
 mod lost_files;
+mod recovery;
 mod repeat;
 mod sabotage;
 mod seeds;
