@@ -5,9 +5,9 @@ mod acknowledged;
 mod alive;
 mod committed;
 mod digests;
-mod election;
 mod final_jobs;
 mod jobs;
+mod leaders;
 mod leases;
 mod once;
 mod order;
@@ -31,7 +31,7 @@ pub trait Invariant {
 pub fn all() -> Vec<Box<dyn Invariant>> {
     vec![
         Box::new(alive::Alive),
-        Box::new(election::OneLeaderPerTerm::default()),
+        Box::new(leaders::LeadersInOrder::default()),
         Box::new(committed::CommittedNeverChanges::default()),
         Box::new(order::InOrder::default()),
         Box::new(digests::EqualStates::default()),

@@ -1,43 +1,64 @@
-//! Within a term, entry timestamps go backward only if the leader's clock was set back. Across
-//! leaders, they may go backward by the clock skew.
+//! Under one leader, entry timestamps go backward only if its clock was set back. Across leaders,
+//! they may go backward by the clock skew.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use kedge_model::tokens::NodeId;
 
 use super::Invariant;
 use crate::events::{Event, EventKind};
 
+#[derive(Debug, Clone, Copy)]
+struct Written {
+    index: u64,
+    term: u64,
+    leader: NodeId,
+    at: i64,
+}
+
 #[derive(Debug, Default)]
 pub(super) struct MonotonicTime {
-    // Index, term and time of the newest entry.
-    last: Option<(u64, u64, i64)>,
-    // Nodes whose clock was set back. A node stays in this set until it writes an earlier
-    // timestamp.
-    set_back: BTreeSet<NodeId>,
+    newest: Option<Written>,
+    // How often each node's clock was set back, less the earlier timestamps that it has written. A
+    // clock can be set back several times before the entries in between are applied.
+    set_back: BTreeMap<NodeId, u64>,
 }
 
 impl Invariant for MonotonicTime {
     fn name(&self) -> &'static str {
-        "time is monotonic within a term"
+        "time is monotonic under one leader"
     }
 
     fn see(&mut self, event: &Event) -> Result<(), String> {
         if let EventKind::ClockSetBack(node) = &event.what {
-            self.set_back.insert(*node);
+            *self.set_back.entry(*node).or_default() += 1;
         }
+
         let EventKind::Applied(applied) = &event.what else { return Ok(()) };
         let Some(first) = &applied.first else { return Ok(()) };
-        let (index, term, at) = (applied.index, applied.term, first.entry.at.0);
-        match self.last.replace((index, term, at)) {
-            Some((before, same, last)) if same == term && at < last => {
-                if self.set_back.remove(&applied.leader) {
-                    return Ok(());
-                }
-                Err(format!("entry {index} is {} ms before entry {before}", last - at))
-            }
-            Some(_) | None => Ok(()),
+        let entry = Written {
+            index: applied.index,
+            term: applied.term,
+            leader: applied.leader,
+            at: first.entry.at.0,
+        };
+
+        let Some(before) = self.newest.replace(entry) else { return Ok(()) };
+        if (before.term, before.leader) != (entry.term, entry.leader) || entry.at >= before.at {
+            return Ok(());
         }
+
+        let set_back = self.set_back.entry(entry.leader).or_default();
+        if *set_back == 0 {
+            let step_ms = before.at - entry.at;
+            return Err(format!(
+                "entry {} is {step_ms} ms before entry {}",
+                entry.index, before.index
+            ));
+        }
+
+        *set_back -= 1;
+        Ok(())
     }
 }
 
@@ -57,8 +78,9 @@ mod tests {
         let mut rule = MonotonicTime::default();
         assert!(show(&mut rule, [at(1, 5, 1), at(2, 5, 1), at(3, 6, 1), at(4, 2, 2)]).is_ok());
         assert!(show(&mut rule, [at(5, 1, 2)]).is_err());
-        let set = EventKind::ClockSetBack(NodeId(1));
-        assert!(show(&mut rule, [set, at(6, 0, 2)]).is_ok());
-        assert!(show(&mut rule, [at(7, -1, 2)]).is_err(), "once");
+
+        let set = || EventKind::ClockSetBack(NodeId(1));
+        assert!(show(&mut rule, [set(), set(), at(6, 0, 2), at(7, -1, 2)]).is_ok());
+        assert!(show(&mut rule, [at(8, -2, 2)]).is_err(), "one step for each change");
     }
 }
