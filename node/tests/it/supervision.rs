@@ -324,6 +324,8 @@ async fn doctor_reports_repeated_restarts() {
 
     let page = node.admin.get("/console/cluster").await.text;
     assert!(page.contains("admin: the task panicked: a test requested this panic"), "{page}");
+    assert!(page.contains("#actor-run_reports\">run_reports</a>"), "{page}");
+    assert!(page.contains("id=\"actor-run_reports\""), "{page}");
 
     let metrics = node.admin.get("/metrics").await.text;
     assert!(metrics.contains("kedge_actor_restarts_total{actor=\"run_reports\"} 3"), "{metrics}");

@@ -13,7 +13,7 @@ struct Tab<'a> {
     id: &'a str,
     name: &'a str,
     /// The actors that are down or have restarted in the last hour.
-    problem_count: usize,
+    problems: Vec<&'a str>,
     is_unknown: bool,
 }
 
@@ -21,8 +21,10 @@ impl<'a> Tab<'a> {
     fn of(node: &'a NodeActors) -> Self {
         let has_problem =
             |actor: &&Actor| !actor.is_worker() && (actor.is_down() || actor.recent_restarts > 0);
-        let problem_count = node.actors.iter().filter(has_problem).count();
-        Self { id: &node.node, name: &node.name, problem_count, is_unknown: node.error.is_some() }
+        let paths = node.actors.iter().filter(has_problem).map(|actor| &actor.path);
+        let problems = paths.filter_map(|path| path.last()).map(String::as_str).collect();
+
+        Self { id: &node.node, name: &node.name, problems, is_unknown: node.error.is_some() }
     }
 }
 
