@@ -292,3 +292,26 @@ fn columns() -> [Column<RegistryConfiguration>; 9] {
         }),
     ]
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn a_failed_connection_check_is_a_problem() {
+        let at = "2026-01-01T00:00:00Z";
+        let checked = |check| -> RegistryConfiguration {
+            let row = json!({"registry": "r.example", "registry_name": "r", "registry_user": "",
+                "registry_type": "docker_v2", "registry_verify": true, "account_name": "admin",
+                "created_at": at, "last_updated": at, "registry_check": check});
+            serde_json::from_value(row).unwrap()
+        };
+
+        let failed = checked(json!({"checked_at": at, "failure": "connection refused"}));
+        assert_eq!(problem(&failed), Some("connection refused"));
+
+        let passed = checked(json!({"checked_at": at, "plain_http": false}));
+        assert_eq!(problem(&passed), None);
+    }
+}

@@ -12,7 +12,7 @@ use kedge_cluster::ProposeError;
 use kedge_model::command::Command;
 use kedge_model::command::entities::Change;
 use kedge_model::image::Failure;
-use kedge_model::job::{Job, JobState};
+use kedge_model::job::{Job, JobState, Priority};
 use kedge_model::reach;
 use kedge_model::rejection::RejectionCode;
 use kedge_model::tokens::{Caller, RequestId};
@@ -98,10 +98,8 @@ pub(super) async fn hold<W: Work>(
 pub(crate) fn after_failure(shared: &Shared, job: &Job, error: JobError) -> (Command, bool) {
     tracing::warn!(job = job.id.0, code = error.code, error = error.message, "job failed");
 
-    // No user is waiting who would add the image again after the outage.
-    let is_patient =
-        !is_awaited(job.priority) && shared.now() < job.created_at.plus_ms(OUTAGE_PATIENCE_MS);
-    let wait = error.wait.or((is_patient && is_outage(&error.code)).then_some(STALL_PAUSE));
+    let age_ms = shared.now().0 - job.created_at.0;
+    let wait = error.wait.or_else(|| outage_wait(job.priority, age_ms, &error.code));
 
     let failure = Failure { code: error.code, message: error.message };
     match wait.filter(|_| supports_postponing(shared)) {
@@ -116,6 +114,14 @@ pub(crate) fn after_failure(shared: &Shared, job: &Job, error: JobError) -> (Com
 /// Returns true if the cluster version supports postponing jobs.
 fn supports_postponing(shared: &Shared) -> bool {
     shared.handle.read(version::level).is_ok_and(|level| level >= reach::LEVEL)
+}
+
+/// Returns the time until the next attempt, if the job waits for a registry's outage to end.
+///
+/// A user can add an image again, but a watch or a push reports it only once.
+fn outage_wait(priority: Priority, age_ms: i64, code: &str) -> Option<Duration> {
+    let is_patient = !is_awaited(priority) && age_ms < OUTAGE_PATIENCE_MS;
+    (is_patient && is_outage(code)).then_some(STALL_PAUSE)
 }
 
 /// Returns the command that postpones a job without counting the attempt.
@@ -246,4 +252,20 @@ fn is_ended(shared: &Shared, job: &Job) -> bool {
     known.is_ok_and(|known| {
         known.is_some_and(|known| known.epoch == job.epoch && known.state != JobState::Leased)
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use kedge_artifact::time::DAY_MS;
+
+    #[test]
+    fn an_unattended_job_waits_for_an_outage_for_one_day() {
+        let waits = |priority, age_ms, code| outage_wait(priority, age_ms, code).is_some();
+
+        assert!(waits(Priority::Watch, DAY_MS - 1, "registry_unreachable"));
+        assert!(!waits(Priority::Watch, DAY_MS, "registry_unreachable"));
+        assert!(!waits(Priority::Watch, 0, "image_not_found"));
+        assert!(!waits(Priority::Interactive, 0, "registry_unreachable"));
+    }
 }
