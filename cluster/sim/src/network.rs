@@ -250,7 +250,8 @@ impl Inner {
     fn arrival(&mut self, link: (NodeId, NodeId), lane: Lane) -> Option<(u64, u64)> {
         let weather = self.weather;
         let mut delay_ms = self.random.between(weather.delay_ms.0, weather.delay_ms.1);
-        if self.random.chance(weather.late_per_mille) {
+        let is_late = self.random.chance(weather.late_per_mille);
+        if is_late {
             delay_ms *= self.random.between(2, 10);
         }
         let mut is_lost = self.random.chance(weather.lost_per_mille) || self.cut.contains(&link);
@@ -265,7 +266,11 @@ impl Inner {
                 ordered.broken_until_ms = again_ms;
             } else {
                 arrival_ms = arrival_ms.max(ordered.last_arrival_ms);
-                ordered.last_arrival_ms = arrival_ms;
+
+                // Later messages can overtake a late message.
+                if !is_late {
+                    ordered.last_arrival_ms = arrival_ms;
+                }
             }
         }
         if is_lost {

@@ -1,8 +1,8 @@
 //! The engine's network, implemented over a [`Transport`].
 //!
 //! Appends are pipelined, so that a follower can make several appends durable with one sync. The
-//! transport's consensus lane preserves their order. Correctness depends on this order: if a
-//! follower's log appears to go backward, the engine assumes that the log was lost and panics.
+//! transport's consensus lane usually preserves their order, but not when a connection is replaced
+//! or a busy task yields. An append that overtakes its predecessor is rejected, and sent again.
 
 use std::future::Future;
 use std::sync::Arc;
@@ -17,8 +17,8 @@ use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult,
-    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendError,
+    StreamAppendResult, TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 
 use super::held::{AwaitedCommits, DelayedCommits, Wait};
@@ -227,6 +227,22 @@ impl RaftNetworkV2<TypeConfig> for Peer {
             }
         });
         let answers = answers.buffered(APPENDS_IN_FLIGHT_MAX);
+
+        // The engine would conclude from such a rejection that the follower has lost its log.
+        let mut acknowledged = None;
+        let answers = answers.map(move |item: Result<(StreamAppendResult<TypeConfig>, _), Rpc>| {
+            match &item {
+                Ok((Ok(matching), _)) => acknowledged = *matching,
+                Ok((Err(StreamAppendError::Conflict(previous)), _))
+                    if Some(*previous) <= acknowledged =>
+                {
+                    return Err(to_rpc(peer.malformed("an append overtook its predecessor")));
+                }
+                Ok((Err(_), _)) | Err(_) => {}
+            }
+            item
+        });
+
         // End the stream at the first response that requires the engine to reassess the follower.
         let until_end = answers.scan(false, |ended, item: Result<(_, bool), Rpc>| {
             if *ended {

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use kedge_model::tokens::NodeId;
 use kedge_peer::rpc::wire::Request;
-use kedge_sim::network::Tamper;
+use kedge_sim::network::{LinkConditions, Tamper};
 use kedge_sim::plan::{Fault, Plan};
 use kedge_sim::run::{Config, Sabotage, run};
 
@@ -60,5 +60,15 @@ fn a_leader_whose_disk_fails_during_a_batch_does_not_panic() {
     for seed in BUSY {
         let plan = Plan { faults: [slow.clone(), failed.clone()].concat() };
         assert_recovers(Config { steps: 9, plan: Some(plan), ..Config::new(seed) });
+    }
+}
+
+#[test]
+fn a_leader_sends_an_append_again_that_overtook_its_predecessor() {
+    let weather = LinkConditions { delay_ms: (5, 20), late_per_mille: 300, ..LinkConditions::CALM };
+
+    for seed in BUSY {
+        let plan = Plan { faults: vec![(4_000, Fault::Weather(weather))] };
+        assert_recovers(Config { steps: 4, plan: Some(plan), ..Config::new(seed) });
     }
 }
