@@ -375,3 +375,20 @@ impl fmt::Debug for Handle {
         out.debug_struct("Handle").field("identity", &self.inner.identity).finish_non_exhaustive()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use crate::{Engine, Options};
+
+    #[tokio::test]
+    async fn a_panic_in_the_consensus_engine_fails_the_node() {
+        let dir = tempfile::tempdir().unwrap();
+        let defaults = Options::new(dir.path());
+        let options = Options { engine: Engine::Memory, disk_reserve_bytes: 0, ..defaults };
+        let node = crate::start(options).await.unwrap();
+
+        node.inner.consensus.request_panic().await;
+
+        assert_eq!(node.fatal().await, "the consensus engine panicked");
+    }
+}

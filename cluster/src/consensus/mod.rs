@@ -352,7 +352,11 @@ impl Consensus {
                     Err(Fatal::Stopped) => return None,
                     Err(fatal) => return Some(explain(&fatal)),
                 }
-                metrics.changed().await.ok()?;
+
+                // The engine publishes every reason for stopping, except a panic.
+                if metrics.changed().await.is_err() {
+                    return Some(explain(&Fatal::Panicked));
+                }
             }
         }
     }
@@ -415,6 +419,11 @@ impl Consensus {
     /// Bytes appended to the log since this process started.
     pub(crate) fn appended_bytes(&self) -> u64 {
         self.appended_bytes.load(Ordering::Relaxed)
+    }
+
+    #[cfg(test)]
+    pub(crate) async fn request_panic(&self) {
+        self.raft.external_request(|_| panic!("on purpose")).await.unwrap();
     }
 
     /// Stops the engine. Acknowledged writes are already durable.
