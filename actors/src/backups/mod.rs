@@ -41,7 +41,7 @@ const PIECES_WAITING: usize = 16;
 const PASSPHRASE_BYTES_MAX: u64 = 4 * 1024;
 /// How long a listing is cached. Backups can also be deleted externally.
 const LISTING_TTL: Duration = Duration::from_secs(3_600);
-/// Delay before the next attempt after a failure.
+/// Delay before the next attempt after a failure, unless the interval of the backups is shorter.
 const RETRY: Duration = Duration::from_secs(600);
 /// The permission that the machine's role needs to store backups in a bucket.
 const ROLE_NEEDS: &str = "access to the bucket";
@@ -174,8 +174,10 @@ impl Backups {
         }
 
         // Until the retry, the task must not count as successful.
+        let interval = Duration::from_secs(u64::from(self.options().interval_minutes) * 60);
+        let retry = RETRY.min(interval);
         if let Some((at, fault)) = &self.memory.lock().failed
-            && at.elapsed() < RETRY
+            && at.elapsed() < retry
         {
             return Err(fault.clone());
         }
@@ -187,9 +189,10 @@ impl Backups {
             return Ok(0);
         }
         let (now, text) = (self.shared.now(), fault.message.clone());
+        let repeated = Fault { message: format!("{text} (last attempt: {now})"), ..fault.clone() };
         let is_first_failure = {
             let mut memory = self.memory.lock();
-            memory.failed = Some((Instant::now(), fault.clone()));
+            memory.failed = Some((Instant::now(), repeated));
             memory.failure.replace((now, text.clone())).is_none()
         };
         if is_first_failure {
