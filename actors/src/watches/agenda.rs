@@ -5,9 +5,10 @@ use crate::limits::{
     WATCH_BACKOFF_MAX_MS, WATCH_BACKOFF_MIN_MS, WATCH_FINDS_BURST, WATCH_FINDS_MINUTE,
     WATCH_LOOKS_BURST, WATCH_LOOKS_MINUTE,
 };
+use kedge_model::image::Failure;
 use kedge_model::subscription::SubscriptionTarget;
 use kedge_model::tokens::AccountName;
-use std::collections::{BTreeSet, HashMap, HashSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque};
 use std::sync::Arc;
 
 /// If the clock is set back by more than this, all checks become due. A smaller step only delays
@@ -63,6 +64,8 @@ pub(super) struct Agenda {
     /// Per account, because each has its own credentials, proxy and mirrors, so one account's
     /// failures do not apply to others.
     backoffs: HashMap<AccountName, AccountBackoff>,
+    /// The items whose latest check failed.
+    failures: BTreeMap<Arc<Item>, Failure>,
     /// The latest time that was used for scheduling.
     latest: i64,
 }
@@ -77,6 +80,7 @@ impl Default for Agenda {
             looks_allowed: Allowance::new(WATCH_LOOKS_MINUTE, WATCH_LOOKS_BURST, 0),
             finds_allowed: Allowance::new(WATCH_FINDS_MINUTE, WATCH_FINDS_BURST, 0),
             backoffs: HashMap::new(),
+            failures: BTreeMap::new(),
             latest: 0,
         }
     }
@@ -172,6 +176,24 @@ impl Agenda {
         self.order.retain(|(_, item)| stays(item));
         self.finds.retain(|(item, _)| stays(item));
         self.finding.retain(|item| stays(item));
+        self.failures.retain(|item, _| stays(item));
+    }
+
+    pub(super) fn record_failure(&mut self, item: Arc<Item>, failure: Failure) {
+        self.failures.insert(item, failure);
+    }
+
+    /// Returns true if the item's previous check failed.
+    pub(super) fn clear_failure(&mut self, item: &Item) -> bool {
+        self.failures.remove(item).is_some()
+    }
+
+    /// Returns the failure to show on the item's repository: that of the tag list, or else that of
+    /// the first tag.
+    pub(super) fn repository_failure(&self, item: &Item) -> Option<Failure> {
+        let repository = item.repository();
+        let (first, failure) = self.failures.range::<Item, _>(&repository..).next()?;
+        first.is_in(&repository).then(|| failure.clone())
     }
 
     /// Returns the polling interval for unchanged items.
@@ -256,6 +278,29 @@ mod tests {
         let later = agenda.due(WATCH_BACKOFF_MIN_MS);
         assert!(later.contains(&DueCheck::Check(item("q.io", "1"))), "{later:?}");
         assert!(later.contains(&DueCheck::Find(item("q.io", "2"), true)), "{later:?}");
+    }
+
+    #[test]
+    fn a_repository_fails_until_its_list_and_all_tags_have_recovered_or_are_gone() {
+        let mut agenda = Agenda::default();
+        let list = item("q.io", "");
+        let shown = |agenda: &Agenda| agenda.repository_failure(&list).map(|it| it.code);
+        for (tag, code) in [("2", "second"), ("", "list"), ("1", "first")] {
+            let failure = Failure { code: code.into(), message: String::new() };
+            agenda.record_failure(item("q.io", tag), failure);
+        }
+
+        let mut other = list.repository();
+        other.place.repository = "another".into();
+        assert_eq!(agenda.repository_failure(&other), None);
+        assert_eq!(shown(&agenda).as_deref(), Some("list"));
+
+        assert!(agenda.clear_failure(&list));
+        assert_eq!(shown(&agenda).as_deref(), Some("first"));
+
+        assert!(agenda.clear_failure(&item("q.io", "1")));
+        agenda.retain(&list, |item| item.place.tag != "2");
+        assert_eq!(shown(&agenda), None);
     }
 
     #[test]

@@ -51,9 +51,14 @@ impl Poller<'_> {
             let next = Reference { tag: Some(tag), ..reference(item) };
             waiting = self.watches.check_pull_budget(&endpoint, &next).await.err();
         }
+
+        let next = self.plan_tags(item, &chosen, &seen, &old);
+        self.state.agenda.lock().clear_failure(item);
+
         let listed = TagListSummary { tags: tags.len(), chosen: chosen.len(), first };
-        self.note(item, Some(listed), waiting.as_ref().map(failure))?;
-        Ok(self.plan_tags(item, &chosen, &seen, &old))
+        let of_tag = self.state.agenda.lock().repository_failure(item);
+        self.note(item, Some(listed), waiting.as_ref().map(failure).or(of_tag))?;
+        Ok(next)
     }
 
     /// Schedules a repository's tags: new tags immediately, and followed tags when they are due.
@@ -87,6 +92,9 @@ impl Poller<'_> {
                     if follows_tags && !watched.ignored.contains(tag) {
                         let due = next_check(&one, seen.moved_at, now, sleeping);
                         agenda.add(one, due, now);
+                    } else if !watched.tags.contains(tag) {
+                        // A push notification added the tag, and no later check would clear this.
+                        agenda.clear_failure(&one);
                     }
                 }
             }

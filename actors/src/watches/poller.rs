@@ -165,14 +165,18 @@ impl<'a> Poller<'a> {
     /// Checks a tag, and returns when it is due again.
     async fn check_tag(&self, item: &Item, reason: Reason) -> Result<i64, Fault> {
         let exists = self.watches.check_tag(item, reason).await?;
+
+        // The stored failure can be from before a restart.
+        let has_recovered = self.state.agenda.lock().clear_failure(item);
+        if has_recovered || (exists && !self.has_list(item) && self.has_failed(item)?) {
+            let remaining = self.state.agenda.lock().repository_failure(item);
+            self.note(item, None, remaining)?;
+        }
+
         let sleeping = self.state.agenda.lock().sleeping_ms();
         let now = self.watches.now();
         if !exists {
             return Ok(now + sleeping);
-        }
-
-        if !self.has_list(item) && self.has_failed(item)? {
-            self.note(item, None, None)?;
         }
 
         let moved_at = self.watches.seen(item)?.map_or(Timestamp(0), |seen| seen.moved_at);
@@ -206,11 +210,12 @@ impl<'a> Poller<'a> {
             let next = now + agenda.sleeping_ms();
             agenda.again(item, next, now);
         }
+
+        agenda.record_failure(Arc::clone(item), failure(fault));
+        let shown = agenda.repository_failure(item);
         drop(agenda);
 
-        if (item.is_list() || !self.has_list(item))
-            && let Err(error) = self.note(item, None, Some(failure(fault)))
-        {
+        if let Err(error) = self.note(item, None, shown) {
             tracing::warn!(%error, "failed to read the status of a watched repository");
         }
     }

@@ -86,6 +86,20 @@ async fn new_tags_wait_when_others_have_used_up_the_pulls() {
 }
 
 #[tokio::test]
+async fn a_repository_shows_that_one_of_its_tags_cannot_be_read() {
+    let (node, registry) = start().await;
+    let image = debian();
+    registry.push("team/app", "1", &image);
+    registry.limit(&image.blobs.last().unwrap().digest, 600);
+
+    let watch = json!({"repository": format!("{}/team/app", registry.host())});
+    node.admin.post("/kedge/v1/repositories", &watch).await.ok();
+
+    let is_failing = |list: &Value| list["repositories"][0]["failure_code"] == "rate_limited";
+    node.admin.until("/kedge/v1/repositories", is_failing).await;
+}
+
+#[tokio::test]
 async fn a_registry_shows_the_pulls_that_are_left_to_its_login_alone() {
     let (node, registry) =
         (TestNode::start().await, FakeRegistry::with_login("bob", "right").await);
