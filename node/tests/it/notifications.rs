@@ -85,6 +85,7 @@ async fn an_event_reaches_a_webhook_and_what_it_refused_is_sent_again() {
     assert_eq!(dead["messages"][0]["id"], first["webhook-id"].as_str());
     let doctor = node.admin.get("/kedge/v1/system/doctor").await.text;
     assert!(doctor.contains("dead-lettered in the last 7 days: 1 in admin"), "{doctor}");
+    assert!(doctor.contains("the latest delivery failed for these endpoints"), "{doctor}");
     let metrics = node.admin.get("/metrics").await.text;
     assert!(metrics.contains("\nkedge_notifications_dead 1\n"), "{metrics}");
     let again = json!({"endpoint": id});

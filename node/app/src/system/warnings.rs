@@ -1,9 +1,11 @@
-//! Early warnings for `doctor` and the metrics: expiring keys and certificates, dead-lettered
+//! Early warnings for `doctor` and the metrics: expiring keys and certificates, undelivered
 //! notifications, and a clock that has jumped.
 
 use crate::Context;
+use crate::activity::notifications::anchore::target_status;
 use crate::error::AppError;
 use crate::limits::{DEAD_LETTER_WARNING_DAYS, EXPIRY_WARNING_DAYS, WARNINGS_CACHE_TTL};
+use kedge_api::kedge::notifications::TargetStatus;
 use kedge_artifact::time::{DAY_MS, Timestamp};
 use kedge_cluster::Handle;
 use kedge_identity::certificates::{expiry_ms, pem_expiries_ms};
@@ -92,6 +94,8 @@ pub struct Warnings {
     pub certificates: Vec<Certificate>,
     /// Notifications that were dead-lettered within [`DEAD_LETTER_WARNING_DAYS`], by account.
     pub dead_letters: Vec<(AccountName, u64)>,
+    /// The enabled notification endpoints whose latest delivery failed, with their accounts.
+    pub failing_endpoints: Vec<String>,
     /// How far the clock is ahead of the guarded time, in milliseconds.
     pub clock_ahead_ms: i64,
 }
@@ -143,6 +147,7 @@ fn collect(handle: &Handle, now: Timestamp) -> Result<Warnings, StateError> {
     };
     for account in accounts {
         warnings.expiring_keys.extend(expiring_keys(handle, &account, now)?);
+        warnings.failing_endpoints.extend(failing_endpoints(handle, &account)?);
         match dead_letter_count(handle, &account, now)? {
             0 => {}
             count => warnings.dead_letters.push((account, count)),
@@ -166,6 +171,17 @@ fn expiring_keys(
             if !key.is_revoked && !is_temporary && expires_soon(key.expires_at, now) {
                 found.push((key.expires_at, format!("{} of user {}", key.name, key.user)));
             }
+        }
+    }
+    Ok(found)
+}
+
+fn failing_endpoints(handle: &Handle, account: &AccountName) -> Result<Vec<String>, StateError> {
+    let mut found = Vec::new();
+    for endpoint in handle.read(|view| notification::endpoints(view, account))? {
+        let state = handle.read(|view| notification::state(view, account, &endpoint.id))?;
+        if endpoint.is_enabled && target_status(state.as_ref()) == TargetStatus::Unhealthy {
+            found.push(format!("{} in {account}", endpoint.id));
         }
     }
     Ok(found)

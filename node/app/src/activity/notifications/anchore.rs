@@ -160,7 +160,7 @@ fn to_input(cx: &Context, body: NotificationConfiguration, request: &Request) ->
     }
 }
 
-pub(super) fn target_status(state: Option<&EndpointState>) -> TargetStatus {
+pub(crate) fn target_status(state: Option<&EndpointState>) -> TargetStatus {
     let last = state.and_then(|state| state.last.as_ref());
     match last {
         None => TargetStatus::Unknown,

@@ -91,6 +91,15 @@ pub(super) fn keys(facts: &Facts, report: Report<'_>) {
 }
 
 pub(super) fn notifications(facts: &Facts, report: Report<'_>) {
+    let failing = &facts.warnings.failing_endpoints;
+    if !failing.is_empty() {
+        let names = join_names(failing.iter().cloned());
+        let text = format!("the latest delivery failed for these endpoints: {names}");
+        let advice = "in each account, 'kedgectl notification list' shows the cause; fix or disable the \
+             endpoint";
+        report(Level::Warn, text, advice);
+    }
+
     let dead = &facts.warnings.dead_letters;
     if !dead.is_empty() {
         let counts =
