@@ -99,13 +99,17 @@ async fn every_number_equals_its_list() {
         let page = fixture.list(&format!("{filter}&group=finding")).await;
         assert_eq!(count, page["row_count"], "{filter}");
     }
-    let headline = "1 critical or high finding is open, and known exploited CVE-2030-0200 is open \
-                    in 1 running asset";
-    assert_eq!(report["headline"], headline);
+
+    // The changes stand between these parts if a background task has already started the ledger.
+    let open = "1 critical or high finding is open";
+    let exploited = ", and known exploited CVE-2030-0200 is open in 1 running asset";
+    let headline = text(&report["headline"]);
+    assert!(headline.starts_with(open) && headline.ends_with(exploited), "{headline}");
+
     assert_eq!(report["teams"][0]["name"], "shop");
     assert_eq!(report["time_to_fix"][1]["fixed_count"], 1, "{report}");
     let page = admin.get("/console/reports/weekly").await.text;
-    for part in [headline, "Owned by shop", "even if the old image still runs"] {
+    for part in [open, exploited, "Owned by shop", "even if the old image still runs"] {
         assert!(page.contains(part), "{part}: {page}");
     }
     let pdf = admin.get(&format!("/console/download{REPORT}/pdf")).await;
