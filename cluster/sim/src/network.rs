@@ -2,8 +2,9 @@
 //! or both directions.
 //!
 //! A dropped message makes the caller time out, like a dropped packet. A stopped node refuses
-//! connections immediately. The consensus lane models a single connection: it preserves order,
-//! never duplicates, and after one loss drops everything until it reconnects.
+//! connections immediately. The consensus lane models a single connection: it preserves order
+//! except for late messages, never duplicates, and after one loss drops everything until it
+//! reconnects.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
