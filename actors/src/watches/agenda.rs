@@ -1,14 +1,16 @@
 //! The queue of one registry's due checks.
 
+use super::failures::Failures;
 use super::schedule::{Allowance, sleeping_ms};
 use crate::limits::{
     WATCH_BACKOFF_MAX_MS, WATCH_BACKOFF_MIN_MS, WATCH_FINDS_BURST, WATCH_FINDS_MINUTE,
     WATCH_LOOKS_BURST, WATCH_LOOKS_MINUTE,
 };
+use crate::runtime::fault::Fault;
 use kedge_model::image::Failure;
 use kedge_model::subscription::SubscriptionTarget;
 use kedge_model::tokens::AccountName;
-use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque};
+use std::collections::{BTreeSet, HashMap, HashSet, VecDeque};
 use std::sync::Arc;
 
 /// If the clock is set back by more than this, all checks become due. A smaller step only delays
@@ -32,7 +34,7 @@ impl Item {
         Self { account: self.account.clone(), place: self.place.without_tag() }
     }
 
-    fn is_in(&self, repository: &Self) -> bool {
+    pub(super) fn is_in(&self, repository: &Self) -> bool {
         self.place.repository == repository.place.repository && self.account == repository.account
     }
 }
@@ -64,8 +66,7 @@ pub(super) struct Agenda {
     /// Per account, because each has its own credentials, proxy and mirrors, so one account's
     /// failures do not apply to others.
     backoffs: HashMap<AccountName, AccountBackoff>,
-    /// The items whose latest check failed.
-    failures: BTreeMap<Arc<Item>, Failure>,
+    pub(super) failures: Failures,
     /// The latest time that was used for scheduling.
     latest: i64,
 }
@@ -80,7 +81,7 @@ impl Default for Agenda {
             looks_allowed: Allowance::new(WATCH_LOOKS_MINUTE, WATCH_LOOKS_BURST, 0),
             finds_allowed: Allowance::new(WATCH_FINDS_MINUTE, WATCH_FINDS_BURST, 0),
             backoffs: HashMap::new(),
-            failures: BTreeMap::new(),
+            failures: Failures::default(),
             latest: 0,
         }
     }
@@ -142,10 +143,20 @@ impl Agenda {
         taken
     }
 
-    /// Schedules an item unless it is already scheduled.
-    pub(super) fn add(&mut self, item: Arc<Item>, due: i64, now: i64) {
-        if !self.at.contains_key(&item) {
-            self.put(item, due, now);
+    /// Schedules a tag unless it is already scheduled. With a failure that it inherits from its
+    /// repository, the tag is due now, and counts as failing until it has been read.
+    pub(super) fn follow(
+        &mut self,
+        tag: Arc<Item>,
+        due: i64,
+        inherited: Option<&Failure>,
+        now: i64,
+    ) {
+        if let Some(failure) = inherited {
+            self.failures.record(Arc::clone(&tag), failure.clone(), now);
+            self.put(tag, now, now);
+        } else if !self.at.contains_key(&tag) {
+            self.put(tag, due, now);
         }
     }
 
@@ -176,24 +187,21 @@ impl Agenda {
         self.order.retain(|(_, item)| stays(item));
         self.finds.retain(|(item, _)| stays(item));
         self.finding.retain(|item| stays(item));
-        self.failures.retain(|item, _| stays(item));
+        self.failures.retain(stays);
     }
 
-    pub(super) fn record_failure(&mut self, item: Arc<Item>, failure: Failure) {
-        self.failures.insert(item, failure);
-    }
+    /// Postpones the checks that a fault affects: all of the account, or only the item's.
+    pub(super) fn postpone(&mut self, item: &Arc<Item>, fault: &Fault, now: i64) {
+        let is_limited = matches!(fault.code.as_str(), "rate_limited" | "pull_budget_low");
+        // Every transient fault suggests one second, so only a longer delay is the registry's request.
+        let requested_ms = i64::from(fault.retry_after_s.unwrap_or_default()) * 1_000;
+        let is_throttled = is_limited || requested_ms > 1_000;
 
-    /// Returns true if the item's previous check failed.
-    pub(super) fn clear_failure(&mut self, item: &Item) -> bool {
-        self.failures.remove(item).is_some()
-    }
-
-    /// Returns the failure to show on the item's repository: that of the tag list, or else that of
-    /// the first tag.
-    pub(super) fn repository_failure(&self, item: &Item) -> Option<Failure> {
-        let repository = item.repository();
-        let (first, failure) = self.failures.range::<Item, _>(&repository..).next()?;
-        first.is_in(&repository).then(|| failure.clone())
+        if fault.transient && (is_throttled || !self.failures.is_isolated(item)) {
+            self.back_off(item, requested_ms, now);
+        } else {
+            self.again(item, now + self.sleeping_ms(), now);
+        }
     }
 
     /// Returns the polling interval for unchanged items.
@@ -202,7 +210,7 @@ impl Agenda {
     }
 
     /// Backs off the item's account, for at least `wanted_ms`.
-    pub(super) fn back_off(&mut self, item: &Item, wanted_ms: i64, now: i64) {
+    fn back_off(&mut self, item: &Item, wanted_ms: i64, now: i64) {
         let rest = self.backoffs.entry(item.account.clone()).or_default();
         if now < rest.until {
             // Concurrent requests count as one failure.
@@ -214,6 +222,8 @@ impl Agenda {
 
     /// Clears an elapsed backoff after a successful response.
     pub(super) fn answered(&mut self, item: &Item, now: i64) {
+        self.failures.record_answer(&item.account, now);
+
         if self.backoffs.get(&item.account).is_some_and(|rest| now >= rest.until) {
             self.backoffs.remove(&item.account);
         }
@@ -223,6 +233,7 @@ impl Agenda {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::watches::check::failure;
 
     fn item(registry: &str, tag: &str) -> Arc<Item> {
         let place = SubscriptionTarget {
@@ -284,23 +295,49 @@ mod tests {
     fn a_repository_fails_until_its_list_and_all_tags_have_recovered_or_are_gone() {
         let mut agenda = Agenda::default();
         let list = item("q.io", "");
-        let shown = |agenda: &Agenda| agenda.repository_failure(&list).map(|it| it.code);
+        let shown = |agenda: &Agenda| agenda.failures.of_repository(&list).map(|it| it.code);
         for (tag, code) in [("2", "second"), ("", "list"), ("1", "first")] {
             let failure = Failure { code: code.into(), message: String::new() };
-            agenda.record_failure(item("q.io", tag), failure);
+            agenda.failures.record(item("q.io", tag), failure, 0);
         }
 
         let mut other = list.repository();
         other.place.repository = "another".into();
-        assert_eq!(agenda.repository_failure(&other), None);
+        assert_eq!(agenda.failures.of_repository(&other), None);
         assert_eq!(shown(&agenda).as_deref(), Some("list"));
 
-        assert!(agenda.clear_failure(&list));
+        assert!(agenda.failures.clear(&list));
         assert_eq!(shown(&agenda).as_deref(), Some("first"));
 
-        assert!(agenda.clear_failure(&item("q.io", "1")));
+        assert!(agenda.failures.clear(&item("q.io", "1")));
         agenda.retain(&list, |item| item.place.tag != "2");
         assert_eq!(shown(&agenda), None);
+    }
+
+    #[test]
+    fn a_tag_that_fails_alone_pauses_the_account_only_once_unless_it_is_throttled() {
+        let broken = item("q.io", "broken");
+        let healthy = item("q.io", "healthy");
+        let is_paused_by = |agenda: &mut Agenda, code: &str, now| {
+            let fault = Fault::transient(code, 503, "");
+            agenda.postpone(&broken, &fault, now);
+            agenda.failures.record(Arc::clone(&broken), failure(&fault), now);
+
+            agenda.put(Arc::clone(&healthy), now, now);
+            agenda.due(now).is_empty()
+        };
+        let mut agenda = Agenda::default();
+        let minute = WATCH_BACKOFF_MIN_MS;
+        let outage = "registry_unavailable";
+
+        agenda.answered(&healthy, 0);
+        assert!(is_paused_by(&mut agenda, outage, 1));
+        assert!(is_paused_by(&mut agenda, outage, 2 * minute), "no check has succeeded since");
+
+        agenda.answered(&healthy, 5 * minute);
+        assert!(!is_paused_by(&mut agenda, outage, 6 * minute));
+        assert!(!is_paused_by(&mut agenda, outage, 7 * minute));
+        assert!(is_paused_by(&mut agenda, "rate_limited", 8 * minute));
     }
 
     #[test]

@@ -53,10 +53,10 @@ impl Poller<'_> {
         }
 
         let next = self.plan_tags(item, &chosen, &seen, &old);
-        self.state.agenda.lock().clear_failure(item);
+        self.state.agenda.lock().failures.clear(item);
 
         let listed = TagListSummary { tags: tags.len(), chosen: chosen.len(), first };
-        let of_tag = self.state.agenda.lock().repository_failure(item);
+        let of_tag = self.state.agenda.lock().failures.of_repository(item);
         self.note(item, Some(listed), waiting.as_ref().map(failure).or(of_tag))?;
         Ok(next)
     }
@@ -81,20 +81,27 @@ impl Poller<'_> {
         });
         // Include the tags that are about to be scheduled.
         let sleeping = agenda.sleeping_ms().max(schedule::sleeping_ms(chosen.len()));
+        let inherited = agenda.failures.take_inherited(item);
+
         let mut newest = 0;
         for tag in chosen {
             let place = SubscriptionTarget { tag: tag.clone(), ..item.place.clone() };
             let one = Arc::new(Item { account: item.account.clone(), place });
             match seen.get(tag).filter(|seen| !seen.is_gone) {
-                None => agenda.find(one, old.contains(tag)),
+                None => {
+                    if let Some(failure) = &inherited {
+                        agenda.failures.record(Arc::clone(&one), failure.clone(), now);
+                    }
+                    agenda.find(one, old.contains(tag));
+                }
                 Some(seen) => {
                     newest = newest.max(seen.moved_at.0);
                     if follows_tags && !watched.ignored.contains(tag) {
                         let due = next_check(&one, seen.moved_at, now, sleeping);
-                        agenda.add(one, due, now);
+                        agenda.follow(one, due, inherited.as_ref(), now);
                     } else if !watched.tags.contains(tag) {
                         // A push notification added the tag, and no later check would clear this.
-                        agenda.clear_failure(&one);
+                        agenda.failures.clear(&one);
                     }
                 }
             }

@@ -2,8 +2,9 @@
 //!
 //! On the leader, one actor for each registry (`poller`) runs the checks (`list`, `check`). It owns
 //! its schedule (`agenda`, `schedule`), which derives from the state (`plan`), names and the clock, so
-//! a restarted actor or a new leader continues it. Observed digests are stored in the state, which
-//! accepts each change once. A push notification (`push`) is handled by the node that receives it.
+//! a restarted actor or a new leader continues it. A stored failure stays until the repository's tags
+//! have been read again (`failures`). Observed digests are stored in the state, which accepts each
+//! change once. A push notification (`push`) is handled by the node that receives it.
 
 pub(crate) mod actors;
 mod agenda;
@@ -11,6 +12,7 @@ mod artifacts;
 mod budget;
 mod check;
 pub mod choice;
+mod failures;
 mod list;
 mod machines;
 mod plan;

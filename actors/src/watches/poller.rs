@@ -96,8 +96,14 @@ impl<'a> Poller<'a> {
                 let tag = &item.place.tag;
                 watched.tags.contains(tag) || (!is_other && !watched.ignored.contains(tag))
             });
+
+            // The stored status is from before a restart, from another leader or from the old watch.
+            let inherited = if is_other { self.watches.stored_failure(repository)? } else { None };
             if watched.watch.is_some() {
                 agenda.put(Arc::new(repository.clone()), now, now);
+                if let Some(failure) = &inherited {
+                    agenda.failures.inherit(repository.clone(), failure.clone());
+                }
             }
 
             let many = schedule::sleeping_ms(watched.tags.len());
@@ -108,7 +114,7 @@ impl<'a> Poller<'a> {
                 let due = self.watches.seen(&item)?.map_or(now, |seen| {
                     next_check(&item, seen.moved_at, now - WATCH_TAKEOVER_MS, sleeping)
                 });
-                agenda.add(item, due, now);
+                agenda.follow(item, due, inherited.as_ref(), now);
             }
         }
 
@@ -166,10 +172,10 @@ impl<'a> Poller<'a> {
     async fn check_tag(&self, item: &Item, reason: Reason) -> Result<i64, Fault> {
         let exists = self.watches.check_tag(item, reason).await?;
 
-        // The stored failure can be from before a restart.
-        let has_recovered = self.state.agenda.lock().clear_failure(item);
-        if has_recovered || (exists && !self.has_list(item) && self.has_failed(item)?) {
-            let remaining = self.state.agenda.lock().repository_failure(item);
+        // Without a tag list, nothing else corrects a recovery that could not be stored.
+        let has_recovered = self.state.agenda.lock().failures.clear(item);
+        if has_recovered || (!self.has_list(item) && self.watches.stored_failure(item)?.is_some()) {
+            let remaining = self.state.agenda.lock().failures.of_repository(item);
             self.note(item, None, remaining)?;
         }
 
@@ -183,16 +189,6 @@ impl<'a> Poller<'a> {
         Ok(next_check(item, moved_at, now, sleeping))
     }
 
-    fn has_failed(&self, item: &Item) -> Result<bool, StateError> {
-        let place = item.place.without_tag();
-        let last = self
-            .watches
-            .shared
-            .handle
-            .read(|view| subscription::repository(view, &item.account, &place))?;
-        Ok(last.is_some_and(|last| last.failure.is_some()))
-    }
-
     fn failed(&self, item: &Arc<Item>, fault: &Fault) {
         let SubscriptionTarget { registry, repository, .. } = &item.place;
         tracing::debug!(registry, repository, code = fault.code, "failed to check registry");
@@ -201,18 +197,16 @@ impl<'a> Poller<'a> {
             return;
         }
 
-        let now = self.watches.now();
-        let mut agenda = self.state.agenda.lock();
-        if fault.transient {
-            let requested_ms = i64::from(fault.retry_after_s.unwrap_or_default()) * 1_000;
-            agenda.back_off(item, requested_ms, now);
-        } else {
-            let next = now + agenda.sleeping_ms();
-            agenda.again(item, next, now);
+        let mut named = fault.clone();
+        if !item.is_list() {
+            named.message = format!("tag {}: {}", item.place.tag, fault.message);
         }
 
-        agenda.record_failure(Arc::clone(item), failure(fault));
-        let shown = agenda.repository_failure(item);
+        let now = self.watches.now();
+        let mut agenda = self.state.agenda.lock();
+        agenda.postpone(item, fault, now);
+        agenda.failures.record(Arc::clone(item), failure(&named), now);
+        let shown = agenda.failures.of_repository(item);
         drop(agenda);
 
         if let Err(error) = self.note(item, None, shown) {
@@ -228,11 +222,13 @@ impl<'a> Poller<'a> {
         failure: Option<Failure>,
     ) -> Result<(), StateError> {
         let (account, place) = (item.account.clone(), item.place.without_tag());
-        let before = self
-            .watches
-            .shared
-            .handle
-            .read(|view| subscription::repository(view, &account, &place))?;
+        let mut checks = self.state.checks.lock();
+        let queued = checks.iter().rfind(|check| check.0 == account && check.1 == place);
+        let before = match queued {
+            Some((_, _, queued)) => Some(queued.clone()),
+            None => self.watches.stored_status(item)?,
+        };
+
         let kept = before.as_ref().map_or((0, 0), |it| (it.tag_count, it.chosen_count));
         let count = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
         let (tag_count, chosen_count) =
@@ -240,15 +236,15 @@ impl<'a> Poller<'a> {
         let first_tags = list.and_then(|list| list.first);
         let checked_at = self.watches.shared.now();
         let now = WatchedRepository { checked_at, tag_count, chosen_count, failure, first_tags };
-        let code = |row: &WatchedRepository| row.failure.as_ref().map(|it| it.code.clone());
+
         let needs_storing = before.is_none_or(|before| {
             checked_at.0.saturating_sub(before.checked_at.0) > WATCH_RECORD_INTERVAL_MS
                 || (before.tag_count, before.chosen_count) != (tag_count, chosen_count)
                 || (before.first_tags.is_none() && first_tags.is_some())
-                || code(&before) != code(&now)
+                || before.failure != now.failure
         });
         if needs_storing {
-            self.state.checks.lock().push((account, place, now));
+            checks.push((account, place, now));
         }
         Ok(())
     }
@@ -260,6 +256,18 @@ impl<'a> Poller<'a> {
             self.watches.propose(Change::Checked(batch.to_vec())).await?;
         }
         Ok(())
+    }
+}
+
+impl Watches {
+    /// Returns the stored result of the latest check of the item's repository.
+    fn stored_status(&self, item: &Item) -> Result<Option<WatchedRepository>, StateError> {
+        let place = item.place.without_tag();
+        self.shared.handle.read(|view| subscription::repository(view, &item.account, &place))
+    }
+
+    fn stored_failure(&self, item: &Item) -> Result<Option<Failure>, StateError> {
+        Ok(self.stored_status(item)?.and_then(|status| status.failure))
     }
 }
 

@@ -212,6 +212,34 @@ async fn a_hanging_registry_does_not_delay_the_watches_of_another() {
     assert_eq!(worker["state"], "running", "the first request still hangs");
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restart_does_not_report_a_repository_with_an_unreadable_tag_as_recovered() {
+    let node = TestNode::start().await;
+    let registry = FakeRegistry::open().await;
+    let image = debian();
+    registry.push("team/app", "1", &image);
+    registry.limit(&image.blobs.last().unwrap().digest, 600);
+    watch_repository(&node, &registry).await;
+
+    let repository_when = async |field: &str, value: Value| {
+        let is_current = |list: &Value| {
+            node.node().system().tasks().run_now("check_watches");
+            list["repositories"][0][field] == value
+        };
+        node.admin.until("/kedge/v1/repositories", is_current).await["repositories"][0].clone()
+    };
+    repository_when("failure_code", json!("rate_limited")).await;
+
+    // The registry's delay pauses all checks, so only the restarted worker lists the second tag.
+    registry.push("team/app", "2", &image);
+    crash(&node, &["watches", "check_watches", &registry.host()]).await;
+    let repository = repository_when("tag_count", json!(2)).await;
+
+    assert!(repository["failure"].as_str().unwrap().starts_with("tag "), "{repository}");
+    let recoveries = "/v2/events?event_type=system.repository.list_tags_recovered";
+    assert_eq!(node.admin.get(recoveries).await.ok()["results"], json!([]));
+}
+
 /// Registers both registries, and adds eight images whose layers `stalled` never sends.
 pub(crate) async fn add_stalled_images(
     node: &TestNode,
@@ -294,7 +322,9 @@ async fn a_failed_backup_keeps_its_task_failing() {
 
     assert_eq!(status().last_success, None);
     let list = node.admin.get(ACTORS).await.ok();
-    assert_eq!(actor(&list, &["maintenance", "make_backups"])["state"], "failing");
+    let task = actor(&list, &["maintenance", "make_backups"]);
+    assert_eq!(task["state"], "failing");
+    assert!(task.to_string().contains("(last attempt: "), "{task}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
