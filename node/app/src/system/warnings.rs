@@ -181,7 +181,9 @@ fn failing_endpoints(handle: &Handle, account: &AccountName) -> Result<Vec<Strin
     for endpoint in handle.read(|view| notification::endpoints(view, account))? {
         let state = handle.read(|view| notification::state(view, account, &endpoint.id))?;
         if endpoint.is_enabled && target_status(state.as_ref()) == TargetStatus::Unhealthy {
-            found.push(format!("{} in {account}", endpoint.id));
+            let is_named = !endpoint.description.is_empty();
+            let name = if is_named { &endpoint.description } else { &endpoint.id };
+            found.push(format!("{name} in {account}"));
         }
     }
     Ok(found)
