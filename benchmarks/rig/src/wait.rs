@@ -1,13 +1,11 @@
 //! Polling and port allocation.
 
-use std::fs::{self, File, TryLockError};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::ops::Range;
-use std::path::Path;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, Result, bail};
+use anyhow::{Result, bail};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -34,16 +32,16 @@ where
 /// Ports for nodes. They are below Linux's ephemeral range, so an outgoing connection cannot take a
 /// port before its node listens on it.
 const PORTS: Range<u16> = 10_000..32_000;
-/// Ports that a process reserves at a time: one lock for many nodes.
+/// Ports that a process reserves at a time: one listener for many nodes.
 const BLOCK_PORTS: u16 = 100;
 
 /// The ports reserved by this process.
 ///
 /// An unbound port is not necessarily free: its node may be starting or briefly down, and another
 /// test process could take the port or reach the wrong node. Processes therefore reserve blocks of
-/// ports with file locks, which the OS releases on exit.
+/// ports by listening on a block's first port. Unlike a lock file, this also works between users.
 struct PortReservation {
-    locks: Vec<File>,
+    locks: Vec<TcpListener>,
     left: Range<u16>,
 }
 
@@ -51,34 +49,24 @@ static RESERVED: Mutex<PortReservation> =
     Mutex::new(PortReservation { locks: Vec::new(), left: 0..0 });
 
 impl PortReservation {
-    /// Reserves another block, using the lock files in `folder`.
-    fn take_block(&mut self, folder: &Path) -> Result<()> {
-        fs::create_dir_all(folder).with_context(|| folder.display().to_string())?;
+    /// Reserves another block.
+    fn take_block(&mut self) -> Result<()> {
         for start in PORTS.step_by(BLOCK_PORTS.into()) {
-            let path = folder.join(start.to_string());
-            let file = File::options().create(true).truncate(false).write(true).open(&path);
-            let file = file.with_context(|| path.display().to_string())?;
-            match file.try_lock() {
-                Ok(()) => {
-                    self.locks.push(file);
-                    self.left = start..start + BLOCK_PORTS;
-                    return Ok(());
-                }
-                Err(TryLockError::WouldBlock) => {}
-                Err(TryLockError::Error(error)) => {
-                    return Err(error).with_context(|| path.display().to_string());
-                }
+            if let Ok(listener) = TcpListener::bind((Ipv4Addr::LOCALHOST, start)) {
+                self.locks.push(listener);
+                self.left = start + 1..start + BLOCK_PORTS;
+                return Ok(());
             }
         }
         bail!("other processes have reserved all ports in {PORTS:?}")
     }
 
-    fn next(&mut self, folder: &Path) -> Result<u16> {
+    fn next(&mut self) -> Result<u16> {
         loop {
             if let Some(port) = self.left.next() {
                 return Ok(port);
             }
-            self.take_block(folder)?;
+            self.take_block()?;
         }
     }
 }
@@ -86,11 +74,10 @@ impl PortReservation {
 /// Returns unused loopback addresses. They are not returned again, or given to another rig process
 /// while this one runs.
 pub fn free_addresses(count: usize) -> Result<Vec<SocketAddr>> {
-    let folder = std::env::temp_dir().join("kedge-rig-ports");
     let mut reserved = RESERVED.lock().unwrap_or_else(PoisonError::into_inner);
     let mut found = Vec::new();
     while found.len() < count {
-        let address = SocketAddr::from((Ipv4Addr::LOCALHOST, reserved.next(&folder)?));
+        let address = SocketAddr::from((Ipv4Addr::LOCALHOST, reserved.next()?));
         // An unrelated program may be using the port.
         if TcpListener::bind(address).is_ok() {
             found.push(address);
@@ -107,18 +94,14 @@ mod tests {
 
     #[test]
     fn no_two_processes_are_given_one_port() {
-        let dir = tempfile::tempdir().unwrap();
-        // Locks belong to open files, so separate instances behave like separate processes.
+        // Each reservation has its own listeners, so separate instances behave like separate processes.
         let process = || PortReservation { locks: Vec::new(), left: 0..0 };
         let (mut one, mut two) = (process(), process());
         let mut ports = BTreeSet::new();
         for _ in 0..=BLOCK_PORTS {
-            assert!(ports.insert(one.next(dir.path()).unwrap()));
-            assert!(ports.insert(two.next(dir.path()).unwrap()));
+            assert!(ports.insert(one.next().unwrap()));
+            assert!(ports.insert(two.next().unwrap()));
         }
         assert!(ports.iter().all(|port| PORTS.contains(port)));
-        let first = *ports.first().unwrap();
-        drop((one, two));
-        assert_eq!(process().next(dir.path()).unwrap(), first, "released with the process");
     }
 }
