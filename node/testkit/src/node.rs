@@ -3,6 +3,7 @@
 use kedge::boot::Node;
 use kedge::config::Config;
 use reqwest::{Method, StatusCode};
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde_json::Value;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -14,6 +15,13 @@ const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Initial administrator password in tests.
 pub const PASSWORD: &str = "test-password-1";
+
+/// A node that is dropped without being stopped keeps a few files open until the process ends. The
+/// hundreds of nodes of one test program exceed the usual soft limit of 1,024.
+fn raise_open_files_limit() {
+    let maximum = getrlimit(Resource::Nofile).maximum;
+    setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }).unwrap();
+}
 
 /// A node with a temporary data directory and feed mirror.
 pub struct TestNode {
@@ -32,6 +40,8 @@ impl TestNode {
 
     /// Like [`TestNode::start`], with modified settings.
     pub async fn start_with(change: impl FnOnce(&mut Config)) -> Self {
+        raise_open_files_limit();
+
         let dir = TempDir::new().unwrap();
         let mirror = dir.path().join("mirror");
         crate::feeds::write(&mirror);
