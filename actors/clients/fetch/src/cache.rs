@@ -24,6 +24,7 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use tokio::sync::watch;
 
 /// Metadata of one cached document.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -58,6 +59,8 @@ pub(crate) struct Validators {
 pub(crate) struct RawCache {
     dir: PathBuf,
     lock: Arc<FileLock>,
+    /// Has one receiver for each [`DriverCache`] in use.
+    users: watch::Sender<()>,
 }
 
 impl RawCache {
@@ -65,7 +68,11 @@ impl RawCache {
     pub(crate) fn open(dir: &Path) -> io::Result<Self> {
         fs::create_dir_all(dir)?;
         match FileLock::try_acquire(File::create(dir.join("lock"))?) {
-            Ok(lock) => Ok(Self { dir: dir.to_owned(), lock: Arc::new(lock) }),
+            Ok(lock) => Ok(Self {
+                dir: dir.to_owned(),
+                lock: Arc::new(lock),
+                users: watch::Sender::new(()),
+            }),
             Err(TryLockError::Error(error)) => Err(error),
             Err(TryLockError::WouldBlock) => {
                 Err(io::Error::new(io::ErrorKind::ResourceBusy, "in use by another sync"))
@@ -86,7 +93,13 @@ impl RawCache {
         fs::create_dir(&scratch)?;
         let (used, scratches) = (Mutex::default(), AtomicU64::new(0));
         let lock = Arc::clone(&self.lock);
-        Ok(DriverCache(Arc::new(Inner { dir, used, scratches, _lock: lock })))
+        let user = self.users.subscribe();
+        Ok(DriverCache(Arc::new(Inner { dir, used, scratches, _lock: lock, _user: user })))
+    }
+
+    /// Waits until every [`DriverCache`] has been dropped.
+    pub(crate) async fn wait_until_unused(&self) {
+        self.users.closed().await;
     }
 }
 
@@ -101,6 +114,8 @@ struct Inner {
     used: Mutex<BTreeSet<String>>,
     scratches: AtomicU64,
     _lock: Arc<FileLock>,
+    /// Declared last, so that the lock is dropped before the cache counts as unused.
+    _user: watch::Receiver<()>,
 }
 
 impl DriverCache {

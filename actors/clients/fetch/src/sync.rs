@@ -182,7 +182,16 @@ impl FeedSync {
     pub async fn run(&self) -> Result<SyncOutcome, SyncError> {
         // Collected first: an iterator that holds the closure is not `Send` for every lifetime.
         let feeds: Vec<_> = SOURCES.iter().map(|source| self.feed(source)).collect();
-        let drivers = futures::future::try_join_all(feeds).await?;
+        let drivers = futures::future::try_join_all(feeds).await;
+
+        // A failure cancels concurrent downloads, but not their work on blocking threads. That work
+        // would keep the cache locked against the next sync.
+        if drivers.is_err() {
+            self.is_stopped.store(true, Ordering::Relaxed);
+        }
+        self.cache.wait_until_unused().await;
+
+        let drivers = drivers?;
         let mut documents = drivers.iter().flat_map(|driver| &driver.documents);
         let is_fresh = documents
             .any(|it| matches!(it.state, DocumentState::Updated | DocumentState::Unchanged));
@@ -292,4 +301,26 @@ pub(crate) fn check_names(options: &Options) -> Result<(), SyncError> {
 /// Converts the panic or cancellation of blocking work to an error.
 pub(crate) fn stopped(error: tokio::task::JoinError) -> SyncError {
     SyncError::Stopped(error.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use kedge_artifact::time::Timestamp;
+    use std::pin::pin;
+
+    #[tokio::test]
+    async fn a_sync_ends_only_after_abandoned_work_has_released_the_cache() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut options = Options::new(dir.path().join("cache"), dir.path().into(), Timestamp(0));
+        options.disabled = SOURCES.iter().map(|source| source.name.to_owned()).collect();
+        let sync = FeedSync::new(options, None).await.unwrap();
+        let abandoned = sync.cache.driver("amazon").unwrap();
+
+        let mut run = pin!(sync.run());
+        assert!(futures::poll!(&mut run).is_pending());
+
+        drop(abandoned);
+        assert!(futures::poll!(&mut run).is_ready());
+    }
 }
