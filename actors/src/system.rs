@@ -152,6 +152,12 @@ impl System {
         self.inner.tree.duty()
     }
 
+    /// Returns true if this node's settings and role allow it to run feed syncs.
+    #[must_use]
+    pub fn runs_feed_syncs(&self) -> bool {
+        crate::feeds::actors::has_sync_pool(self.shared()) && self.duty().is_member()
+    }
+
     #[must_use]
     pub fn tasks(&self) -> &Tasks {
         self.inner.tree.tasks()

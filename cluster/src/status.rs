@@ -81,6 +81,27 @@ impl ClusterStatus {
     pub const fn voters_to_spare(&self) -> Option<usize> {
         self.voters_reachable_count.checked_sub(self.quorum)
     }
+
+    /// Returns a message if a quorum is reachable but has no leader.
+    #[must_use]
+    pub fn leader_problem(&self) -> Option<&'static str> {
+        let is_leaderless = self.voters_to_spare().is_some() && self.leader.is_none();
+        is_leaderless.then_some("there is no leader: writes are blocked")
+    }
+}
+
+impl NodeStatus {
+    /// Returns a message if the node's clock differs noticeably from the leader's.
+    #[must_use]
+    pub fn clock_problem(&self) -> Option<String> {
+        if !self.reachable || self.clock_skew_ms.abs() <= SKEW_MS_MAX {
+            return None;
+        }
+
+        let seconds = self.clock_skew_ms.abs() / 1_000;
+        let direction = if self.clock_skew_ms > 0 { "ahead of" } else { "behind" };
+        Some(format!("the clock of {} is {seconds} s {direction} the leader's", self.name))
+    }
 }
 
 /// Larger clock skew is reported, because displayed times will look wrong.
@@ -237,21 +258,14 @@ fn problems(status: &ClusterStatus) -> Vec<String> {
     let (reachable, voters) = (status.voters_reachable_count, status.voters_count);
     if reachable < status.quorum {
         problems.push(format!("{reachable} of {voters} voters are reachable: {QUORUM_WAY_OUT}"));
-    } else if status.leader.is_none() {
-        problems.push("there is no leader: writes are blocked".to_owned());
     }
+    problems.extend(status.leader_problem().map(str::to_owned));
     for node in &status.nodes {
         let name = &node.name;
         if !node.reachable {
             problems.push(format!("{name} is unreachable"));
         }
-        if node.reachable && node.clock_skew_ms.abs() > SKEW_MS_MAX {
-            let (seconds, way) = (
-                node.clock_skew_ms.abs() / 1_000,
-                if node.clock_skew_ms > 0 { "ahead of" } else { "behind" },
-            );
-            problems.push(format!("the clock of {name} is {seconds} s {way} the leader's"));
-        }
+        problems.extend(node.clock_problem());
         problems.extend(node.problems.iter().map(|problem| format!("{name}: {problem}")));
     }
     problems

@@ -8,16 +8,21 @@ use crate::limits::SCHEDULE_POLL_INTERVAL;
 use crate::runtime::duty::Duty;
 use crate::runtime::periodic::{RunsOn, Schedule, Task, Work};
 use crate::runtime::pool;
+use crate::runtime::shared::Shared;
 use crate::runtime::supervisor::ChildSpec;
 use crate::services::Services;
 use std::sync::Arc;
 use tokio::sync::watch;
 
+pub(crate) fn has_sync_pool(shared: &Shared) -> bool {
+    shared.options.feeds.sync && !shared.handle.is_drill()
+}
+
 pub(crate) fn actors(services: &Arc<Services>, duty: &watch::Receiver<Duty>) -> Vec<ChildSpec> {
     let shared = &services.shared;
     let mut actors = Vec::new();
 
-    if shared.options.feeds.sync && !shared.handle.is_drill() {
+    if has_sync_pool(shared) {
         let sync = Arc::new(SyncFeeds(Arc::clone(&services.feeds), Arc::clone(&services.estate)));
         actors.push(pool::spec("feeds", shared, duty, sync, 1));
     }

@@ -54,8 +54,8 @@ pub const KNOWN_SOURCE_TTL: Duration = Duration::from_secs(24 * 3_600);
 
 /// How often a node writes the last-used times of API keys and sessions.
 pub const USAGE_FLUSH_INTERVAL: Duration = Duration::from_secs(5);
-/// How long a node may take to list its actors, which are in memory.
-pub const ACTORS_QUERY_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long a node may take to answer a query from memory, such as the list of its actors.
+pub const QUICK_QUERY_TIMEOUT: Duration = Duration::from_secs(3);
 /// Restarts of one actor within an hour that `doctor` reports.
 pub const REPEATED_RESTARTS_MIN: u64 = 3;
 /// How long a stopping node waits for a quorum to accept its queued records.
@@ -387,6 +387,8 @@ pub const LEASE_AUDIT_INTERVAL: Duration = Duration::from_secs(3_600);
 pub const LEASES_AUDITED_MAX: usize = 50_000;
 /// How long an analysis may be due on a node that analyzes before `doctor` reports an idle queue.
 pub const ANALYSIS_WAIT_WARNING_MS: i64 = 60_000;
+/// How long a feed sync may be due before it no longer counts as running and `doctor` reports it.
+pub const SYNC_WAIT_WARNING_MS: i64 = 60_000;
 
 /// Time for counting the findings of all corrections on a page of waivers. Each needs two matches of
 /// every asset with its package. The results are cached, so a repeated request gets further.

@@ -3,7 +3,7 @@
 use kedge_testkit::image::debian;
 use kedge_testkit::node::TestNode;
 use kedge_testkit::registry::FakeRegistry;
-use reqwest::Method;
+use reqwest::{Method, StatusCode};
 use serde_json::json;
 use std::net::TcpListener;
 
@@ -63,4 +63,16 @@ async fn anchore_clients_get_a_stop_until_the_first_sync_has_finished() {
     node.admin.call(Method::POST, "/v2/system/feeds", None).await;
     let synced = newest(&check).await;
     assert!(!synced.to_string().contains("FeedsNotSyncedError"), "{synced}");
+}
+
+#[tokio::test]
+async fn a_sync_is_rejected_if_no_node_runs_syncs() {
+    let node = TestNode::start_with(|config| config.work.feeds.sync = false).await;
+
+    let response = node.admin.call(Method::POST, "/v2/system/feeds", None).await;
+    assert_eq!(response.status, StatusCode::CONFLICT, "{}", response.text);
+    assert!(response.text.contains("feed_sync_disabled"), "{}", response.text);
+
+    let status = node.admin.get("/kedge/v1/feeds/status").await.json();
+    assert_eq!(status["is_syncing"], false, "{status}");
 }

@@ -96,7 +96,16 @@ async fn a_repository_shows_that_one_of_its_tags_cannot_be_read() {
     node.admin.post("/kedge/v1/repositories", &watch).await.ok();
 
     let is_failing = |list: &Value| list["repositories"][0]["failure_code"] == "rate_limited";
-    node.admin.until("/kedge/v1/repositories", is_failing).await;
+    let list = node.admin.until("/kedge/v1/repositories", is_failing).await;
+
+    let warning = format!("these repositories: {}/team/app in admin", registry.host());
+    let doctor = node.admin.get("/kedge/v1/system/doctor").await.text;
+    assert!(doctor.contains(&warning), "{doctor}");
+
+    let id = list["repositories"][0]["subscription_id"].as_str().unwrap();
+    node.admin.put(&format!("/v2/subscriptions/{id}"), &json!({"active": false})).await.ok();
+    let doctor = node.admin.get("/kedge/v1/system/doctor").await.text;
+    assert!(!doctor.contains(&warning), "{doctor}");
 }
 
 #[tokio::test]

@@ -44,7 +44,7 @@ pub struct FeedStatus {
     /// Time at which the last sync finished.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_sync: Option<Timestamp>,
-    /// Whether a sync is queued or running.
+    /// Whether a sync is queued or running. A sync that no node has started for a minute does not count.
     pub is_syncing: bool,
     /// Whether the first sync is queued or running, meaning that no sync or import has finished
     /// with data yet. If so, the active generation lacks the unfinished feeds.

@@ -4,7 +4,7 @@ use crate::Context;
 use crate::error::AppError;
 use crate::handler::Handlers;
 use crate::identity::Identity;
-use crate::limits::ACTORS_QUERY_TIMEOUT;
+use crate::limits::QUICK_QUERY_TIMEOUT;
 use crate::system::support::{self, NodeQuery};
 use kedge_actors::runtime::status::{ActorError, ActorKind, ActorState, ActorStatus};
 use kedge_api::kedge::actors as api;
@@ -60,11 +60,8 @@ async fn query_node(cx: &Context, node: NodeStatus) -> api::NodeActors {
 
 async fn request(cx: &Context, node: NodeId) -> Result<Vec<api::Actor>, String> {
     let responses = support::query_nodes(cx, &NodeQuery::Actors, Some(node));
-    let Ok(responses) = tokio::time::timeout(ACTORS_QUERY_TIMEOUT, responses).await else {
-        return Err(format!(
-            "the node did not respond within {} s",
-            ACTORS_QUERY_TIMEOUT.as_secs()
-        ));
+    let Ok(responses) = tokio::time::timeout(QUICK_QUERY_TIMEOUT, responses).await else {
+        return Err(format!("the node did not respond within {} s", QUICK_QUERY_TIMEOUT.as_secs()));
     };
     responses.into_iter().next().ok_or("the node has left the cluster")?.result
 }

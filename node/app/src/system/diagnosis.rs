@@ -14,6 +14,7 @@ use crate::access::keys::reach;
 use crate::access::providers::administrators;
 use crate::error::AppError;
 use crate::identity::Identity;
+use crate::system::feeds::availability::is_unclaimed;
 use crate::system::status;
 use crate::system::support::{self, NodeQuery, NodeResponse};
 use crate::system::warnings;
@@ -31,6 +32,7 @@ use kedge_cluster::status::ClusterStatus;
 use kedge_model::feed::DriverReport;
 use kedge_model::job::{Job, JobKind, JobState};
 use kedge_model::permission::Permission;
+use kedge_model::tokens::JobId;
 use kedge_state::{driver, feed, schedule};
 use serde::de::DeserializeOwned;
 use std::sync::Arc;
@@ -95,6 +97,8 @@ struct Facts {
     statements: Vec<FeedStatements>,
     drivers: Vec<FeedDriver>,
     reports: Vec<DriverReport>,
+    /// A feed sync that is overdue because no node has started it.
+    unclaimed_sync: Option<JobId>,
     parked_count: u64,
     /// Some of the analyses that wait for a retry.
     delayed: Vec<Job>,
@@ -112,7 +116,7 @@ type Report<'a> = &'a mut dyn FnMut(Level, String, &str);
 type Check = (&'static str, fn(&Facts, Report<'_>));
 
 /// Findings of the same level are listed in this order.
-const CHECKS: [Check; 14] = [
+const CHECKS: [Check; 15] = [
     ("quorum", quorum),
     ("nodes", nodes),
     ("disk", disk::check),
@@ -120,6 +124,7 @@ const CHECKS: [Check; 14] = [
     ("access", access),
     ("feeds", feeds),
     ("jobs", jobs),
+    ("watches", early::watches),
     ("backups", backups),
     ("tasks", actors::failures),
     ("actors", actors::restarts),
@@ -170,6 +175,10 @@ fn quorum(facts: &Facts, report: Report<'_>) {
         }
         Some(_) => {}
     }
+
+    if let Some(problem) = cluster.leader_problem() {
+        report(Level::Warn, problem.to_owned(), "see kedgectl cluster status");
+    }
 }
 
 fn nodes(facts: &Facts, report: Report<'_>) {
@@ -184,15 +193,15 @@ fn nodes(facts: &Facts, report: Report<'_>) {
         for problem in &node.problems {
             report(Level::Warn, format!("{name}: {problem}"), "check the node's log");
         }
+        if let Some(problem) = node.clock_problem() {
+            report(Level::Warn, problem, "synchronize the clocks of the nodes");
+        }
         let left_ms = node.certificate_expires_ms.map(|end| end - facts.now.0);
         if left_ms.is_some_and(|left| left < CERTIFICATE_LEFT_MS_MIN) {
             let advice = "certificates renew automatically; search the node's log for 'certificate' and \
                  check its clock";
             report(Level::Warn, format!("the certificate of {name} expires soon"), advice);
         }
-    }
-    for problem in &facts.cluster.problems {
-        report(Level::Warn, problem.clone(), "see kedgectl cluster status");
     }
 }
 
@@ -298,6 +307,13 @@ fn jobs(facts: &Facts, report: Report<'_>) {
         );
     }
 
+    if let Some(id) = facts.unclaimed_sync {
+        let text = format!("no node has started feed sync job {id}");
+        let advice = "start a node with work.feeds.sync = true; if all nodes are offline, set \
+             work.feeds.interval_hours = 0 and run 'kedgectl job cancel ID'";
+        report(Level::Warn, text, advice);
+    }
+
     let mut failures = facts.delayed.iter().filter_map(|job| job.failure.as_ref());
     if let Some(outage) = failures.find(|failure| is_outage(&failure.code)) {
         let text = format!("analyses are waiting for a registry: {}", outage.message);
@@ -373,6 +389,7 @@ pub(crate) async fn diagnose(cx: &Context, caller: &Identity) -> Result<Vec<Find
     };
     let now = cx.system().now();
     let growth = cx.read_blocking(move |handle| growth::check(handle, now)).await?;
+    let open_sync = cx.handle().read(feed::open_sync)?;
     let facts = Facts {
         now,
         cluster: cx.handle().cluster_status(),
@@ -385,6 +402,7 @@ pub(crate) async fn diagnose(cx: &Context, caller: &Identity) -> Result<Vec<Find
         statements: cx.system().feeds().statements().await.unwrap_or_default(),
         drivers: cx.system().feeds().drivers()?,
         reports: cx.handle().read(driver::reports)?,
+        unclaimed_sync: open_sync.filter(|sync| is_unclaimed(sync, now)).map(|sync| sync.id),
         parked_count: parked.map(|(_, _, count)| count).sum(),
         delayed: cx
             .handle()
@@ -448,6 +466,7 @@ mod tests {
             statements: Vec::new(),
             drivers: Vec::new(),
             reports: Vec::new(),
+            unclaimed_sync: None,
             parked_count: 0,
             delayed: Vec::new(),
             actors: Vec::new(),
@@ -500,6 +519,10 @@ mod tests {
             "npm is 10 days old",
         );
         check(most_severe(|facts| facts.parked_count = 2), Level::Warn, "jobs", "failed jobs: 2");
+        let found = most_severe(|facts| facts.unclaimed_sync = Some(JobId(7)));
+        check(found, Level::Warn, "jobs", "no node has started feed sync job");
+        let found = most_severe(|facts| facts.cluster.leader = None);
+        check(found, Level::Warn, "quorum", "there is no leader");
         check(most_severe(|facts| facts.cluster.level = 7), Level::Warn, "version", "version 7");
         check(
             most_severe(|facts| facts.now.0 += 3 * HOUR_MS),

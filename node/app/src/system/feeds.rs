@@ -4,6 +4,7 @@
 //! feed's driver and transfers generations. Both start a sync through this module.
 
 pub(crate) mod anchore;
+pub(crate) mod availability;
 pub(crate) mod kedge;
 
 use crate::Context;
@@ -196,6 +197,8 @@ async fn sync_feeds(
 ) -> Result<SyncFeedsResponse, AppError> {
     cx.allow_system(caller, Permission::UpdateFeeds)?;
     cx.system().feeds().check_names(&drivers)?;
+    availability::require_syncing_node(cx).await?;
+
     cancel_pending_retry(cx, caller).await?;
     let requested = drivers.clone();
     let command = match drivers.is_empty() {

@@ -8,6 +8,7 @@ pub(crate) mod kedge;
 use crate::Context;
 use crate::error::AppError;
 use crate::identity::{Identity, Need};
+use crate::system::feeds::availability::is_unclaimed;
 use crate::upload::Upload;
 use kedge_api::kedge::feeds::FeedGeneration;
 use kedge_model::feed::{DriverReport, FeedState, Generation, Hold};
@@ -24,7 +25,7 @@ struct GenerationState {
     state: FeedState,
     /// Set while newer generations are held back.
     hold: Option<Hold>,
-    /// Whether a sync is queued or running.
+    /// Whether a sync is running or about to start.
     is_syncing: bool,
     has_synced: bool,
     progress: Vec<FeedProgress>,
@@ -78,7 +79,7 @@ fn read_state(cx: &Context, caller: &Identity) -> Result<GenerationState, AppErr
             has_synced: has_synced(&state, &driver::reports(view)?),
             state,
             hold: feed::hold(view)?,
-            is_syncing: feed::open_sync(view)?.is_some(),
+            is_syncing: feed::open_sync(view)?.is_some_and(|sync| !is_unclaimed(&sync, cx.now())),
             progress: kedge_state::feed_sync::progress(view)?,
         })
     })?;

@@ -52,6 +52,7 @@ pub(crate) enum NodeQuery {
     ApiCertificate,
     DiskGrowth,
     Actors,
+    RunsFeedSyncs,
 }
 
 /// One node's response to a query, or the reason why the query failed.
@@ -116,6 +117,7 @@ async fn run_query(cx: &Context, query: &NodeQuery) -> Result<Vec<u8>, String> {
             encode(&growth.map_err(|error| error.to_string())?)
         }
         NodeQuery::Actors => encode(&super::actors::local(cx)),
+        NodeQuery::RunsFeedSyncs => encode(&cx.system().runs_feed_syncs()),
         NodeQuery::Report => encode(&report::node_files(cx).await),
     }
 }

@@ -1,5 +1,5 @@
 //! Early warnings for `doctor` and the metrics: expiring keys and certificates, undelivered
-//! notifications, and a clock that has jumped.
+//! notifications, failing watches, and a clock that has jumped.
 
 use crate::Context;
 use crate::activity::notifications::anchore::target_status;
@@ -13,9 +13,12 @@ use kedge_model::account::AccountState;
 use kedge_model::limits::PAGE_ROWS_MAX;
 use kedge_model::notification::{Delivery, DeliveryState};
 use kedge_model::provider::Protocol;
+use kedge_model::subscription::{SubscriptionKind, SubscriptionState};
 use kedge_model::tokens::AccountName;
 use kedge_state::row::StateError;
-use kedge_state::{account, authority, clock, key, notification, provider, reach, registry, user};
+use kedge_state::{
+    account, authority, clock, key, notification, provider, reach, registry, subscription, user,
+};
 use parking_lot::Mutex;
 use std::sync::Arc;
 use tokio::time::Instant;
@@ -96,6 +99,8 @@ pub struct Warnings {
     pub dead_letters: Vec<(AccountName, u64)>,
     /// The enabled notification endpoints whose latest delivery failed, with their accounts.
     pub failing_endpoints: Vec<String>,
+    /// The actively watched repositories whose latest check failed, with their accounts.
+    pub failing_watches: Vec<String>,
     /// How far the clock is ahead of the guarded time, in milliseconds.
     pub clock_ahead_ms: i64,
 }
@@ -148,6 +153,7 @@ fn collect(handle: &Handle, now: Timestamp) -> Result<Warnings, StateError> {
     for account in accounts {
         warnings.expiring_keys.extend(expiring_keys(handle, &account, now)?);
         warnings.failing_endpoints.extend(failing_endpoints(handle, &account)?);
+        warnings.failing_watches.extend(failing_watches(handle, &account)?);
         match dead_letter_count(handle, &account, now)? {
             0 => {}
             count => warnings.dead_letters.push((account, count)),
@@ -187,6 +193,20 @@ fn failing_endpoints(handle: &Handle, account: &AccountName) -> Result<Vec<Strin
         }
     }
     Ok(found)
+}
+
+fn failing_watches(handle: &Handle, account: &AccountName) -> Result<Vec<String>, StateError> {
+    let watches =
+        handle.read(|view| subscription::list(view, account, SubscriptionKind::RepoUpdate))?;
+
+    let mut failing = Vec::new();
+    for watch in watches.iter().filter(|watch| watch.state == SubscriptionState::Active) {
+        let status = handle.read(|view| subscription::repository(view, account, &watch.place))?;
+        if status.is_some_and(|status| status.failure.is_some()) {
+            failing.push(format!("{} in {account}", watch.place.name()));
+        }
+    }
+    Ok(failing)
 }
 
 fn dead_letter_count(

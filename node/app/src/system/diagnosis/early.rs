@@ -90,6 +90,15 @@ pub(super) fn keys(facts: &Facts, report: Report<'_>) {
     }
 }
 
+pub(super) fn watches(facts: &Facts, report: Report<'_>) {
+    let failing = &facts.warnings.failing_watches;
+    if !failing.is_empty() {
+        let names = join_names(failing.iter().cloned());
+        let text = format!("new images may be missed in these repositories: {names}");
+        report(Level::Warn, text, "in each account, 'kedgectl repo list' shows the cause");
+    }
+}
+
 pub(super) fn notifications(facts: &Facts, report: Report<'_>) {
     let failing = &facts.warnings.failing_endpoints;
     if !failing.is_empty() {
