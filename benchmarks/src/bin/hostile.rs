@@ -95,6 +95,8 @@ fn measure(program: &Path, case: &Case) -> Result<Run> {
     let mut child = Command::new(program)
         .args(["sbom", "generate", &target, "-o"])
         .arg(format!("kedge-json={}", document.display()))
+        // Cases share layer digests, and a cached layer would not be read.
+        .arg("--no-layer-cache")
         .env("KEDGE_PROGRESS", "none")
         .stdin(Stdio::null())
         .stdout(Stdio::null())
