@@ -14,7 +14,8 @@ source "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
 [ $# -eq 1 ] || die "usage: spread.sh MIRROR_DIR"
 [ "$(id -u)" -eq 0 ] || die "network namespaces need root"
 need ip curl jq python3
-mirror=$(cd "$1" && pwd)
+# The copy below must not be a link to the mirror, or changing a record would change the original.
+mirror=$(cd "$1" && pwd -P)
 [ -n "${KEDGE:-}" ] || KEDGE=$(release_binary kedge)
 [ -n "${KEDGECTL:-}" ] || KEDGECTL=$(release_binary kedgectl)
 
