@@ -44,6 +44,7 @@ def pages(client: Client, digests: list[str]) -> dict[str, list[str]]:
     """By the name of a page: its addresses, which are asked in turns. Menu and tabs tell which there are."""
     sections = ("", "findings", "assets", "policies", "access")
     found = {page: [page] for name in sections for page in links(client, f"/console/{name}", r"/console/[a-z/-]*")}
+    found.pop("/console/settings", None)  # It only redirects.
     for group in ("upgrade", "asset", "team", "finding"):
         found[f"/console/findings?group={group}"] = [f"/console/findings?group={group}"]
     image = f"/console/images/{digests[0]}"
