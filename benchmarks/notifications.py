@@ -185,11 +185,13 @@ def measure_kill(program, folder, messages):
             if time.monotonic() - begun > 3_600:
                 break
         seconds = time.monotonic() - begun
+        # An import that a client repeats after a kill is a second event, with its own time and key.
         keys = collections.defaultdict(set)
         for _, _, key, body, _ in receiver.requests:
-            keys[body["data"]["topics"][0]["resources"][0]["id"]].add(key)
+            keys[body["data"]["topics"][0]["resources"][0]["id"], body["timestamp"]].add(key)
         twice = sum(len(own) > 1 for own in keys.values())
-        again = len([got for got in receiver.requests if got[4]]) - len(taken())
+        accepted = [key for _, _, key, _, is_accepted in receiver.requests if is_accepted]
+        again = len(accepted) - len(set(accepted))
         print(f"{messages:,} messages were sent while the leader of a three-node cluster was killed {KILLS} times\n"
               "and the receiver rejected every third request:\n\n"
               f"- Lost messages: {len(wanted - taken())}\n"
