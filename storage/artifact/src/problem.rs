@@ -5,6 +5,15 @@ use serde::{Deserialize, Serialize};
 /// Code of the remark that another tool wrote the SBOM.
 pub const SBOM_FOREIGN: &str = "sbom_foreign";
 
+/// Code of the remark that no package accounts for the executable that an image starts.
+pub const ENTRY_POINT_UNIDENTIFIED: &str = "entry_point_unidentified";
+
+/// Code of the remark that no package accounts for another executable.
+pub const EXECUTABLE_UNIDENTIFIED: &str = "executable_unidentified";
+
+/// Code of the remark that a package was looked up only under names that no feed contains.
+pub const PRODUCT_UNKNOWN: &str = "product_unknown";
+
 /// A data problem. It is returned with the result and shown to users, so that a failure never looks
 /// like a clean result.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
