@@ -293,6 +293,10 @@ impl AdvisorySource for Source<'_> {
         self.data.coverage(scope)
     }
 
+    fn is_retired(&self, scope: &Scope) -> bool {
+        self.data.is_retired(scope)
+    }
+
     fn by_id(&self, id: &str) -> Result<Vec<Advisory>, SourceError> {
         self.data.by_id(id)
     }

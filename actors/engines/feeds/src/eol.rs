@@ -28,6 +28,11 @@ const DEBIAN: &str = "debian";
 /// (<https://wiki.debian.org/LTS>). Long-term support is free, and Debian's own data includes it.
 const DEBIAN_DAYS: i64 = 1_826;
 
+/// The other support periods end at least two years before or after the long-term support.
+const DEBIAN_TOLERANCE_DAYS: i64 = 365;
+
+const DAY_MS: i64 = 86_400_000;
+
 #[derive(Deserialize)]
 struct Document<'a> {
     #[serde(borrow)]
@@ -54,7 +59,7 @@ struct Release {
     is_eol: bool,
     #[serde(default, deserialize_with = "null_default")]
     eol_from: String,
-    /// End of extended support, which is a paid service except for Debian.
+    /// End of extended support, which is a paid service. Older copies have Debian's free LTS here.
     #[serde(default, deserialize_with = "null_default")]
     eoes_from: String,
     latest: Option<Latest>,
@@ -107,13 +112,10 @@ fn end_of_life(product: &str, release: &Release) -> Result<EndOfLife, String> {
         known => known,
     };
     let support_ends = date(&release.eoas_from)?.or(life_ends);
-    let life_ends = match product {
-        DEBIAN => {
-            let released = date(&release.release_date)?;
-            let lasts = released.map(|at| at.plus_ms(DEBIAN_DAYS * 86_400_000));
-            date(&release.eoes_from)?.or(lasts).max(life_ends)
-        }
-        _ => life_ends,
+    let life_ends = if product == DEBIAN {
+        end_of_debian_lts(date(&release.release_date)?, [life_ends, date(&release.eoes_from)?])
+    } else {
+        life_ends
     };
     Ok(EndOfLife {
         product: product.into(),
@@ -121,4 +123,18 @@ fn end_of_life(product: &str, release: &Release) -> Result<EndOfLife, String> {
         support_ends,
         life_ends,
     })
+}
+
+/// Returns the date that is about five years after the release. The publisher has moved this date
+/// between its columns, so the column does not identify it.
+fn end_of_debian_lts(
+    released: Option<Timestamp>,
+    dates: [Option<Timestamp>; 2],
+) -> Option<Timestamp> {
+    let mut dates = dates.into_iter().flatten();
+    let Some(released) = released else { return dates.next() };
+
+    let expected = released.plus_ms(DEBIAN_DAYS * DAY_MS);
+    let is_near = |date: &Timestamp| (date.0 - expected.0).abs() <= DEBIAN_TOLERANCE_DAYS * DAY_MS;
+    dates.find(is_near).or(Some(expected))
 }

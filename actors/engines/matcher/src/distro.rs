@@ -41,6 +41,8 @@ pub(crate) struct DistroData {
     pub(crate) is_alpine: bool,
     /// End-of-support dates of the release.
     pub(crate) ends: Option<EndOfLife>,
+    /// True if the distribution's tracker has dropped the release.
+    pub(crate) is_retired: bool,
 }
 
 impl DistroData {
@@ -282,6 +284,7 @@ pub(crate) fn choose(
         is_alpine,
         everywhere: is_alpine.then(|| scope(family.feed, "", "")),
         ends: ends.into_iter().find_map(|(name, version)| source.end_of_life(name, version)),
+        is_retired: source.is_retired(&base),
         base,
     })
 }

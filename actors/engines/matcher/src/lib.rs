@@ -82,7 +82,7 @@ pub use vex::attached::AttachedVex;
 
 /// Version of the matching rules, and part of the cache key for results. Increment it whenever the
 /// same inputs would produce a different result.
-pub const RULES_VERSION: &str = "16";
+pub const RULES_VERSION: &str = "17";
 
 #[derive(Debug, Clone, Default)]
 pub struct MatchOptions {

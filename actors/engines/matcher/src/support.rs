@@ -15,14 +15,22 @@ pub(crate) fn has_ended(chosen: &DistroData, at: Option<Timestamp>) -> bool {
     ends.zip(at).is_some_and(|(end, at)| end <= at)
 }
 
-/// Returns a problem if the release's regular support or security support has ended by `at`, or if
-/// there is no end-of-life data at all.
+/// Returns a problem if the release's regular support or security support has ended by `at`, if its
+/// tracker has dropped it, or if there is no end-of-life data at all.
 pub(crate) fn problem(
     chosen: &DistroData,
     at: Option<Timestamp>,
     data: Enrichment,
 ) -> Option<Problem> {
     let place = chosen.base.label();
+    if chosen.is_retired && !has_ended(chosen, at) {
+        let what = format!(
+            "the distribution's security tracker has dropped {place}: newer vulnerabilities are \
+             not reported"
+        );
+        return Some(Problem::degraded(END_OF_LIFE, place, what));
+    }
+
     let Some(ends) = &chosen.ends else {
         let what =
             format!("the end-of-life status of {place} is unknown: the eol feed has no data");

@@ -42,6 +42,11 @@ pub trait AdvisorySource {
     /// Returns when the data for `scope` was fetched, or `None` if there is no data.
     fn coverage(&self, scope: &Scope) -> Option<Timestamp>;
 
+    /// Returns true if `scope` has only old data, because its publisher has dropped the release.
+    fn is_retired(&self, _scope: &Scope) -> bool {
+        false
+    }
+
     /// Returns the feed that `scope` needs if its first download has not finished.
     fn pending_feed(&self, _scope: &Scope) -> Option<&str> {
         None

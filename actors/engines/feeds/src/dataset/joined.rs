@@ -2,7 +2,7 @@
 //!
 //! Documents are fetched, parsed and replaced independently, so a parser cannot join their rows.
 
-use super::{Dataset, DatasetError};
+use super::{Dataset, DatasetError, RETIRED};
 use kedge_artifact::advisory::{Advisory, Candidate, FixState, Scope};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -75,6 +75,18 @@ impl Dataset {
             }
         }
         merge_records
+    }
+
+    /// Returns true if a scope has rows, but only ones that were kept after its tracker dropped it.
+    /// Debian's advisory lists keep every release.
+    pub(super) fn has_only_history(&self, scope: &Scope) -> bool {
+        let has_tracker = self.manifest().drivers.iter().any(|driver| driver.name == TRACKER);
+        let parts = self.parts().iter();
+        let mut parts =
+            parts.filter(|part| part.scopes.iter().any(|count| count.scope == *scope)).peekable();
+
+        parts.peek().is_some()
+            && parts.all(|part| part.document.ends_with(RETIRED) || has_tracker && part.driver == LISTS)
     }
 
     fn feed_has_scope(&self, driver: &str, scope: &Scope) -> bool {

@@ -234,6 +234,10 @@ impl AdvisorySource for Dataset {
         self.coverage_all().get(scope).copied()
     }
 
+    fn is_retired(&self, scope: &Scope) -> bool {
+        self.has_only_history(scope)
+    }
+
     fn pending_feed(&self, scope: &Scope) -> Option<&str> {
         self.manifest().pending_feed(scope)
     }

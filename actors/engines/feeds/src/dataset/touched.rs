@@ -20,7 +20,9 @@ pub fn touched(
     new: &Dataset,
     matters: ScoreFilter<'_>,
 ) -> Result<Option<BTreeSet<String>>, DatasetError> {
-    let has_same_gaps = old.manifest().missing == new.manifest().missing;
+    let has_same_support = |scope| old.has_only_history(scope) == new.has_only_history(scope);
+    let has_same_gaps = old.manifest().missing == new.manifest().missing
+        && new.coverage_all().keys().all(has_same_support);
     if old.coverage_all().keys().ne(new.coverage_all().keys()) || !has_same_gaps {
         // The set of covered scopes changed, so packages are now looked up in different scopes.
         return Ok(None);
