@@ -87,6 +87,7 @@ mod tests {
             skipped: 0,
             changed_until: None,
             statements: Default::default(),
+            modified: None,
             segment: None,
         };
         let driver = |(name, inputs): &(&str, &[Read<'_>])| DriverManifest {

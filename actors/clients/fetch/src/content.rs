@@ -1,6 +1,7 @@
 //! The fetched content of one document: all of its records, or only the changed ones.
 
 use crate::cache::{DriverCache, Note};
+use crate::http::http_date;
 use crate::records::Writer;
 use kedge_artifact::time::Timestamp;
 use std::collections::BTreeSet;
@@ -16,6 +17,8 @@ pub(crate) struct Content {
     pub(crate) bytes: u64,
     /// Time of the newest change, for a document that is updated from recent changes.
     pub(crate) changed_until: Option<Timestamp>,
+    /// The publisher's `Last-Modified` time.
+    pub(crate) modified: Option<Timestamp>,
     pub(crate) base: Base,
     /// Archive of changed records in the scratch directory.
     pub(crate) changes: Option<PathBuf>,
@@ -39,13 +42,14 @@ pub(crate) enum Base {
 impl Content {
     /// Creates content without changes.
     pub(crate) const fn new(digest: String, bytes: u64, base: Base) -> Self {
-        Self { digest, bytes, changed_until: None, base, changes: None, removed: BTreeSet::new() }
+        Self { digest, bytes, changed_until: None, modified: None, base, changes: None, removed: BTreeSet::new() }
     }
 }
 
 impl From<Note> for Content {
     fn from(note: Note) -> Self {
-        Self::new(note.digest, note.bytes, Base::Body)
+        let modified = note.validators.modified.as_deref().and_then(http_date);
+        Self { modified, ..Self::new(note.digest, note.bytes, Base::Body) }
     }
 }
 

@@ -208,3 +208,6 @@ pub const PUBLISHED_BYTES: u64 = 256 << 20;
 /// Versions kept for one published package. npm's longest lists have about 5,000. Each version is
 /// compared with all earlier ones.
 pub const PUBLISHED_VERSIONS: usize = 20_000;
+
+/// Time without a change after which a busy feed causes a warning. It outlasts any holiday.
+pub const FROZEN_MS: i64 = 30 * 86_400_000;

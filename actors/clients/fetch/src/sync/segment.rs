@@ -104,9 +104,18 @@ impl Job {
     /// Returns the old segment with this fetch as its origin.
     fn refreshed(&self, old: &Entry) -> Entry {
         let Origin { location, fetched, bytes, digest, changed_until, .. } = self.origin();
+        let modified = old.input.modified.or(Some(self.modified()));
         let input =
-            InputManifest { location, fetched, bytes, digest, changed_until, ..old.input.clone() };
+            InputManifest { location, fetched, bytes, digest, changed_until, modified, ..old.input.clone() };
         Entry { input, ..old.clone() }
+    }
+
+    /// Returns when the content changed. Parsing it again after an upgrade is not a change.
+    fn modified(&self) -> Timestamp {
+        let same = self.old.as_ref().filter(|old| old.input.digest == self.content.digest);
+        let known = same.filter(|_| self.content.base == Base::Body).and_then(|old| old.input.modified);
+
+        known.or(self.content.modified).or(self.content.changed_until).unwrap_or(self.options.now)
     }
 
     fn input(&self, file: io::Result<File>) -> Result<BufReader<StoppableFile<'_>>, String> {
@@ -186,6 +195,8 @@ impl Job {
             }
             Some(_) | None => (keep(file, entry, &self.options.output)?, DocumentState::Updated),
         };
+
+        entry.input.modified.get_or_insert_with(|| self.modified());
 
         let earlier = self.old.as_ref().filter(|old| old.input.normalizer == NORMALIZER_VERSION);
         let earlier = earlier.map(|old| old.input.statements.clone()).unwrap_or_default();

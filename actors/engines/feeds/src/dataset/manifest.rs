@@ -14,6 +14,10 @@ use serde::{Deserialize, Serialize};
 /// Format version of a standalone manifest that lists segments.
 pub const SEGMENTS_FORMAT_VERSION: u32 = 4;
 
+/// Feeds that change at least weekly. Those of which a scan may fetch only one quiet release or
+/// ecosystem are not listed.
+const BUSY_FEEDS: [&str; 10] = ["bitnami", "chainguard", "debian", "epss", "govulndb", "kev", "minimos", "nvd-overrides", "rhel", "wolfi"];
+
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Manifest {
     /// [`SEGMENTS_FORMAT_VERSION`], or [`super::FORMAT_VERSION`] inside a single file.
@@ -74,10 +78,26 @@ impl DriverManifest {
         sum
     }
 
-    /// Returns a warning if the share of skipped statements in a document has recently jumped.
+    /// Returns a warning if the share of skipped statements in a document has recently jumped, or if
+    /// a busy feed has stopped changing.
     #[must_use]
     pub fn format_warning(&self, now: Timestamp) -> Option<String> {
-        self.inputs.iter().find_map(|it| it.statements.jump.as_ref()?.warning(&it.document, now))
+        let mut inputs = self.inputs.iter();
+        let jump = inputs.find_map(|it| it.statements.jump.as_ref()?.warning(&it.document, now));
+        jump.or_else(|| self.frozen_warning())
+    }
+
+    /// A file that its publisher has retired can still be downloaded, so its syncs succeed.
+    fn frozen_warning(&self) -> Option<String> {
+        let modified = self.inputs.iter().filter_map(|input| input.modified).max()?;
+        let fetched = self.inputs.iter().map(|input| input.fetched).max()?;
+        if !BUSY_FEEDS.contains(&self.name.as_str()) || fetched <= modified.plus_ms(limits::FROZEN_MS) {
+            return None;
+        }
+
+        let time = modified.to_string();
+        let day = time.split('T').next().unwrap_or_default();
+        Some(format!("the data has not changed since {day}, so its source may be retired or outdated"))
     }
 }
 
@@ -105,6 +125,9 @@ pub struct InputManifest {
     /// For a document that is updated from a list of recent changes: the time of the newest change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub changed_until: Option<Timestamp>,
+    /// When the content last changed, according to the publisher or else as a sync observed it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub modified: Option<Timestamp>,
     /// The segment with its records; `None` inside a single file.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub segment: Option<SegmentFile>,

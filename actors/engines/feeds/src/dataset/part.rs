@@ -68,6 +68,7 @@ impl Origin {
             skipped: part.skipped,
             changed_until: self.changed_until,
             statements: self.statements.clone(),
+            modified: None,
             segment: None,
         }
     }
