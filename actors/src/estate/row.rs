@@ -16,8 +16,10 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 pub(crate) struct Row {
     /// The package without its locations and ID.
     pub(crate) package: Package,
-    /// The OS package that installed it.
+    /// The package that installed it, if that affects its findings.
     pub(crate) owner: Option<Package>,
+    /// Whether this is a Conda package whose Python project is listed separately.
+    pub(crate) owns_python: bool,
     pub(crate) system: System,
 }
 
@@ -40,7 +42,7 @@ pub(crate) struct System {
 impl Stored for Row {
     /// Increment on any change to the row's types or to its terms. The index directory is named
     /// after the version, so the index is then rebuilt.
-    const VERSION: u8 = 6;
+    const VERSION: u8 = 7;
     const NAME: &'static str = "row of the estate";
 }
 
@@ -57,6 +59,7 @@ impl Row {
 /// Converts the packages of one SBOM to rows.
 pub(crate) struct Rows<'a> {
     owners: HashMap<&'a PackageId, &'a Package>,
+    python_owners: HashSet<&'a PackageId>,
     system: System,
 }
 
@@ -64,21 +67,24 @@ impl<'a> Rows<'a> {
     pub(crate) fn new(sbom: &'a Sbom) -> Self {
         let owning: HashSet<&PackageId> =
             sbom.packages.iter().filter_map(|package| package.owned_by.as_ref()).collect();
-        let owners = sbom.packages.iter().filter(|it| it.kind.is_os() && owning.contains(&it.id));
+        let owners = sbom.packages.iter().filter(|it| owning.contains(&it.id));
         Self {
             owners: owners.map(|package| (&package.id, package)).collect(),
+            python_owners: kedge_matcher::python_owners(sbom),
             system: system(sbom),
         }
     }
 
     fn owner(&self, package: &Package) -> Option<&'a Package> {
         let owner = package.owned_by.as_ref().and_then(|id| self.owners.get(id).copied());
-        owner.filter(|_| !package.kind.is_os())
+        owner.filter(|owner| kedge_matcher::owner_applies(owner, package))
     }
 
     pub(crate) fn of(&self, package: &Package) -> Row {
         let owner = self.owner(package).map(bare);
-        Row { package: bare(package), owner, system: self.system.clone() }
+        let owns_python =
+            package.kind == PackageKind::Conda && self.python_owners.contains(&package.id);
+        Row { package: bare(package), owner, owns_python, system: self.system.clone() }
     }
 }
 

@@ -213,6 +213,10 @@ pub(super) fn sbom<'a>(system: &System, rows: impl Iterator<Item = (usize, &'a R
             packages.push(Package { id: id.clone(), ..owner.clone() });
         }
         let id = PackageId(number.to_string());
+        if row.owns_python {
+            let project = named(&format!("project of {number}"), PackageKind::Python);
+            packages.push(Package { owned_by: Some(id.clone()), ..project });
+        }
         packages.push(Package { id, owned_by, ..row.package.clone() });
     }
     if system.has_go_stdlib {
@@ -368,7 +372,7 @@ pub(super) mod tests {
     fn only_packages_with_unreadable_data_are_incomplete() {
         let row = |name| {
             let package = package(name, PackageKind::Python);
-            Row { package, owner: None, system: System::default() }
+            Row { package, owner: None, owns_python: false, system: System::default() }
         };
         let rows: Vec<Row> = ["a", "b", "torn", "c", "d"].map(row).into();
         let whole: Vec<bool> =

@@ -26,12 +26,14 @@ CREATE TABLE eol (product TEXT, release TEXT, support INTEGER, life INTEGER,
   PRIMARY KEY (product, release)) WITHOUT ROWID;
 BEGIN;";
 
-/// Creating indexes after the rows is faster and more compact. As in a generation, overrides
-/// replace NVD's rows.
+/// Creating indexes after the rows is faster and more compact. As in a generation, an override
+/// without a product retracts NVD's rows.
 const INDEXES: &str = "\
 CREATE INDEX record_id ON record (id);
 DELETE FROM affected WHERE record IN (SELECT nvd.number FROM record AS other
-  JOIN record AS nvd ON nvd.id = other.id AND nvd.driver = 'nvd' WHERE other.driver = 'nvd-overrides');
+  JOIN record AS nvd ON nvd.id = other.id AND nvd.driver = 'nvd' WHERE other.driver = 'nvd-overrides'
+  AND (other.number NOT IN (SELECT record FROM affected)
+    OR other.number IN (SELECT record FROM affected WHERE package = 'null:null')));
 CREATE INDEX affected_package ON affected (scope, package);
 CREATE INDEX name_id ON name (id);
 COMMIT;";

@@ -338,6 +338,21 @@ pub struct Qualifiers {
     pub platforms: Vec<String>,
 }
 
+impl Qualifiers {
+    /// The stored format has no field for a row's author, and a product has no RPM module.
+    const VENDOR_MARK: &str = "#vendor";
+
+    /// Marks a product's row as the vendor's own, in a record that also has NVD's analysis.
+    pub fn mark_as_from_vendor(&mut self) {
+        self.module = Some(Self::VENDOR_MARK.to_owned());
+    }
+
+    #[must_use]
+    pub fn is_from_vendor(&self) -> bool {
+        self.module.as_deref() == Some(Self::VENDOR_MARK)
+    }
+}
+
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GoImport {
     pub path: String,

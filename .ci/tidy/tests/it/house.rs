@@ -196,7 +196,8 @@ fn mentions(line: &str, word: &str) -> bool {
     })
 }
 
-const ENGINES: [&str; 11] = [
+const ENGINES: [&str; 12] = [
+    "products",
     "version",
     "inflate",
     "sbom",

@@ -42,7 +42,15 @@ pub(crate) enum Base {
 impl Content {
     /// Creates content without changes.
     pub(crate) const fn new(digest: String, bytes: u64, base: Base) -> Self {
-        Self { digest, bytes, changed_until: None, modified: None, base, changes: None, removed: BTreeSet::new() }
+        Self {
+            digest,
+            bytes,
+            changed_until: None,
+            modified: None,
+            base,
+            changes: None,
+            removed: BTreeSet::new(),
+        }
     }
 }
 

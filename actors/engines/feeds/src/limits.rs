@@ -108,6 +108,9 @@ pub const CNA_VERSIONS: usize = 2048;
 /// Status changes in one such entry: usually one or two for each maintained branch.
 pub const CNA_CHANGES: usize = 256;
 
+/// Fixed versions in one `lessThan` of a CNA. Vendors list up to five release lines there.
+pub const CNA_LISTED_FIXES: usize = 16;
+
 /// Releases that are taken from one upstream index. SUSE has had about ten in ten years.
 pub const INDEX_RELEASES: usize = 50;
 

@@ -325,14 +325,13 @@ fn entry_severities(entry: &Entry, source: &str, found: &mut Vec<Severity>) {
     }
 }
 
-/// Programs whose records name a repository instead of a package, with their `vendor:product`.
-const PROGRAMS: [(&str, &str); 1] = [("https://github.com/python/cpython", "python:python")];
-
-/// Returns the row for a program in `PROGRAMS`, with the affected tags as its versions. Commits
+/// Returns the row for a cataloged repository, with the affected tags as its versions. Commits
 /// alone cannot be compared with an installed version.
 fn program(entry: &Entry) -> Option<Affected> {
-    let repository = |known: &&(&str, &str)| entry.ranges.iter().any(|range| range.repo == known.0);
-    let (_, package) = PROGRAMS.iter().find(repository)?;
+    let mut products = kedge_products::catalog().products().iter();
+    let has_repository = |url: &String| entry.ranges.iter().any(|range| range.repo == *url);
+    let package =
+        products.find(|it| it.repository.as_ref().is_some_and(has_repository))?.main_cpe()?;
     let release = |tag: &String| {
         let version = tag.strip_prefix('v').unwrap_or(tag);
         let usable = version.starts_with(|c: char| c.is_ascii_digit())
@@ -343,7 +342,7 @@ fn program(entry: &Entry) -> Option<Affected> {
     let usable = !versions.is_empty() && versions.len() <= limits::VERSIONS;
     usable.then(|| Affected {
         scope: Scope::Cpe,
-        package: (*package).into(),
+        package: package.into(),
         level: Level::Product,
         verdict: Verdict::Affected,
         ranges: Vec::new(),

@@ -356,7 +356,7 @@ impl Source {
         name == crate::trusted_root::FEED
     }
 
-    /// Returns the feed whose rows for a vulnerability are replaced by this feed's rows.
+    /// Returns the feed whose rows for a vulnerability this feed can retract.
     #[must_use]
     pub fn replaces(&self) -> Option<&'static str> {
         matches!(self.format, Format::NvdOverrides).then_some("nvd")

@@ -5,12 +5,13 @@ use std::collections::BTreeMap;
 use kedge_artifact::advisory::{AdvisorySource, Scope, SeverityRank};
 use kedge_artifact::finding::{Coverage, Finding};
 use kedge_artifact::package::{Package, PackageKind};
-use kedge_artifact::problem::Problem;
+use kedge_artifact::problem::{PRODUCT_UNKNOWN, Problem};
 use kedge_artifact::sbom::Sbom;
 use kedge_artifact::time::Timestamp;
+use kedge_products::catalog;
 
 use crate::matchers::kinds::{self, Data};
-use crate::matchers::{CPE, Context, Plan};
+use crate::matchers::{CPE, Context, Plan, conda, place};
 use crate::rating::Ratings;
 
 /// Code of the gap that only a download of all of NVD resolves.
@@ -29,6 +30,35 @@ pub(crate) fn unfixed_without_nvd(
         .coverage(&CPE)
         .is_none()
         .then(|| Problem::error(NVD_DATA_MISSING, distro.base.label(), what))
+}
+
+/// Returns a remark if a package was looked up under names that neither the catalog nor any
+/// advisory has. The absence of findings then shows nothing.
+pub(crate) fn unknown_product(
+    package: &Package,
+    plan: &Plan<'_>,
+    context: &Context<'_>,
+    source: &dyn AdvisorySource,
+) -> Option<Problem> {
+    let guess = plan.lookups.first().filter(|lookup| *lookup.scope == CPE)?;
+    let is_python = package.kind == PackageKind::Conda
+        && (context.owners.has_python(package) || conda::is_python_build(package));
+    if is_python || source.coverage(&CPE).is_none() {
+        return None;
+    }
+
+    let is_known = plan.lookups.iter().any(|lookup| {
+        catalog().by_cpe(&lookup.name).is_some()
+            || !source.rows(lookup.scope, &lookup.name).is_ok_and(|rows| rows.is_empty())
+    });
+    (!is_known).then(|| {
+        let what = format!(
+            "no feed has the product {}: either it has no advisories, or they use another name, \
+             which a correction can set",
+            guess.name
+        );
+        Problem::info(PRODUCT_UNKNOWN, place(package), what)
+    })
 }
 
 /// Returns true if another feed may have a severity for the finding.
@@ -131,6 +161,15 @@ impl<'a> CoverageTracker<'a> {
             Data::EcosystemOrCpe(..) if !context.lacks_ecosystem(package.kind) => kind.ecosystem(),
             Data::EcosystemOrCpe(..) | Data::Cpe(_) | Data::Nowhere => None,
         };
+
+        // A Conda package may need PyPI's data in addition to NVD's.
+        if package.kind == PackageKind::Conda
+            && let Some(pypi) = kinds::ecosystem_of(PackageKind::Python)
+            && plan.lookups.iter().any(|lookup| lookup.scope == pypi)
+        {
+            self.scopes.entry(pypi).or_insert_with(|| (0, source.coverage(pypi))).0 += 1;
+        }
+
         // Without an ecosystem, any lookup is by CPE.
         let by_cpe = !plan.lookups.is_empty();
         match scope.or(by_cpe.then_some(&CPE)) {

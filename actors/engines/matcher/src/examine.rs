@@ -5,18 +5,19 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use kedge_artifact::advisory::{
-    AdvisorySource, Affected, Candidate, Scope, Verdict, Vulnerability,
+    AdvisorySource, Affected, Candidate, Level, Scope, Verdict, Vulnerability,
 };
 use kedge_artifact::package::Package;
 use kedge_artifact::problem::{Problem, ProblemSeverity};
 
 use crate::MatchOptions;
-use crate::cache::{AdvisoryCache, Row, RowPlace, Rows, Texts};
+use crate::cache::{AdvisoryCache, Row, RowPlace, Rows, Texts, is_active};
 use crate::channels::Channels;
+use crate::cpe::sources;
 use crate::ids::{self, Ids};
 use crate::limits::ROWS_MAX;
 use crate::matchers::java::{Evidence, Similarity};
-use crate::matchers::{Context, Lookup, Role, place};
+use crate::matchers::{Context, Lookup, Role, kinds, place};
 use crate::row::{self, ComparisonError, Part, Place};
 
 /// A row that contains the package's version.
@@ -171,6 +172,7 @@ impl<'a> Examiner<'a> {
         let mut disclosed = PackageRows::default();
         let discloses = lookups.iter().any(|lookup| lookup.role == Role::Disclosure);
         let mut base: Vec<(Arc<Rows>, &Lookup<'_>)> = Vec::new();
+        let mut products = Vec::new();
         for lookup in lookups {
             // Stop reading once the budget is exceeded.
             if self.rows_left.is_none() {
@@ -186,15 +188,23 @@ impl<'a> Examiner<'a> {
                 Role::Disclosure => &mut disclosed,
             };
             self.compare(&rows, package, lookup, context, into);
+            if lookup.level == Level::Product {
+                products.push(Arc::clone(&rows));
+            }
             if discloses && lookup.role == Role::Base {
                 base.push((rows, lookup));
             }
+        }
+
+        for rows in [&mut examined, &mut disclosed] {
+            sources::combine(&mut rows.hits, &products, package, context);
         }
         if !disclosed.is_silent() {
             let known = known(&base, package, context);
             let news = |hit: &Hit<'_>| {
                 let record = hit.vulnerability();
                 !ids::covers(&known, ids::names(record), ids::cves(record))
+                    && !self.is_reviewed(record, package)
             };
             examined.hits.extend(disclosed.hits.into_iter().filter(news));
             examined.undecided.extend(disclosed.undecided.into_iter().filter(news));
@@ -202,6 +212,18 @@ impl<'a> Examiner<'a> {
             examined.not_affected.extend(disclosed.not_affected.into_iter().filter(unknown));
         }
         examined
+    }
+
+    /// Returns true if the database of the package's ecosystem has an advisory for a CVE. That
+    /// advisory names the affected packages of a product more precisely.
+    fn is_reviewed(&self, record: &Vulnerability, package: &Package) -> bool {
+        let Some(ecosystem) = kinds::ecosystem_of(package.kind) else { return false };
+
+        self.source.by_id(&record.id).unwrap_or_default().iter().any(|other| {
+            other.vulnerability.driver != "nvd"
+                && is_active(&other.vulnerability)
+                && other.affected.iter().any(|row| row.scope == *ecosystem)
+        })
     }
 
     /// Deducts rows from the SBOM's budget. Returns false and records a problem if the budget is

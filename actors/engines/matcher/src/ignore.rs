@@ -1,7 +1,7 @@
 //! Suppression rules. A suppressed match is kept together with the rule's code.
 
 use kedge_artifact::finding::MatchRule;
-use kedge_artifact::package::{Family, Package};
+use kedge_artifact::package::{Family, Package, PackageKind};
 use kedge_artifact::provenance::Provenance;
 
 use crate::dedupe::Draft;
@@ -9,6 +9,7 @@ use crate::distro::DistroData;
 use crate::examine::{PackageRows, Verdicts};
 use crate::headers::{KERNEL_HEADERS, is_kernel_headers};
 use crate::ids::{self, Ids};
+use crate::matchers::conda;
 use crate::matchers::go::LinkedCode;
 use crate::matchers::java::Evidence;
 use crate::owner::{Owner, OwnerRole};
@@ -32,6 +33,16 @@ impl Suppressor<'_> {
         if finding.is_malware() && Provenance::of(&package.purl) == Provenance::Source {
             let reason = "the package comes from Git or a directory, but the malware was published to a \
                  registry";
+            return Some(("not_from_registry", reason.to_owned()));
+        }
+        // A record with the exact version may be about a compromised release that Conda has built.
+        if finding.is_malware()
+            && package.kind == PackageKind::Conda
+            && !conda::is_python_build(package)
+            && !finding.why.range.starts_with('=')
+        {
+            let reason =
+                "the malware was published to PyPI, and the Conda package only has its name";
             return Some(("not_from_registry", reason.to_owned()));
         }
         if covers(&examined.not_affected, draft) {
@@ -64,6 +75,7 @@ impl Suppressor<'_> {
             return Some(("other_part_of_product", why.to_owned()));
         }
         if !finding.why.assumed.is_empty()
+            && finding.why.rule != MatchRule::Cpe
             && let Some(why) = Evidence::of(package).contradiction(&finding.why.searched_name)
         {
             return Some(("other_group", why));

@@ -74,6 +74,7 @@ pub use matchers::java::JAVA_NOT_IDENTIFIED;
 pub use matchers::kinds::{ecosystem_of, is_same_name, scheme_of};
 pub use names::{is_in_range, names};
 pub use needs::needed_scopes;
+pub use owner::{owner_applies, python_owners};
 pub use row::may_affect;
 pub use run::{GO_BY_VERSION, OS_BY_NVD};
 pub use vendor::has_vendor_builds;

@@ -7,7 +7,7 @@ use kedge_version::{VersionError, constraint};
 
 use crate::cpe;
 use crate::matchers::kinds::{self, Data, Naming};
-use crate::matchers::{go, java, os};
+use crate::matchers::{conda, go, java, os};
 
 /// Returns every name by which the package may be looked up: its original and normalized names, its
 /// source name, its Maven artifact ID, and the products of its CPEs. An index on these names finds
@@ -27,6 +27,8 @@ pub fn names(package: &Package) -> BTreeSet<String> {
     names.insert(package.name.clone());
     names.insert(kind.normalize(&package.name).into_owned());
     names.insert(os::source_name(package).to_owned());
+    names.extend(java::products(package).into_iter().filter_map(product));
+    names.extend(conda::pypi_name(package).map(String::from));
     if let PackageDetails::Java { .. } = &package.details {
         let coordinates = java::coordinates(package);
         names.extend(coordinates.split_once(':').map(|(_, artifact)| artifact.to_owned()));

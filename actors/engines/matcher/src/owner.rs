@@ -3,7 +3,7 @@
 use std::collections::{HashMap, HashSet};
 
 use kedge_artifact::advisory::AdvisorySource;
-use kedge_artifact::package::{Family, Package, PackageId};
+use kedge_artifact::package::{Family, Package, PackageId, PackageKind};
 use kedge_artifact::problem::SBOM_FOREIGN;
 use kedge_artifact::sbom::Sbom;
 
@@ -36,7 +36,25 @@ impl Owner<'_> {
 }
 
 /// The owners in an SBOM.
-pub(crate) struct Owners<'a>(HashMap<&'a PackageId, Owner<'a>>);
+pub(crate) struct Owners<'a> {
+    by_id: HashMap<&'a PackageId, Owner<'a>>,
+    of_python: HashSet<&'a PackageId>,
+}
+
+/// Returns the IDs of the packages that own a Python package.
+#[must_use]
+pub fn python_owners(sbom: &Sbom) -> HashSet<&PackageId> {
+    let python = sbom.packages.iter().filter(|package| package.kind == PackageKind::Python);
+    python.filter_map(|package| package.owned_by.as_ref()).collect()
+}
+
+/// Returns true if an owner affects a package's findings. Conda and Bitnami affect only those of
+/// programs, because a library's own ecosystem has the better data.
+#[must_use]
+pub fn owner_applies(owner: &Package, package: &Package) -> bool {
+    let applies = owner.kind.is_os() || package.kind.family() == Family::Program;
+    applies && !package.kind.is_os() && owner.id != package.id
+}
 
 impl<'a> Owners<'a> {
     pub(crate) fn of(
@@ -60,14 +78,18 @@ impl<'a> Owners<'a> {
         let ids: HashSet<&PackageId> =
             sbom.packages.iter().filter_map(|package| package.owned_by.as_ref()).collect();
         let owning = sbom.packages.iter().filter(|it| !ids.is_empty() && ids.contains(&it.id));
-        Self(owning.map(|package| (&package.id, Owner { package, role: role(package) })).collect())
+        let by_id = owning.map(|package| (&package.id, Owner { package, role: role(package) }));
+        Self { by_id: by_id.collect(), of_python: python_owners(sbom) }
     }
 
-    /// Returns the owner that affects a package's findings. Conda and Bitnami affect only those of
-    /// programs, because a library's own ecosystem has the better data.
+    /// Returns the owner that affects a package's findings.
     pub(crate) fn of_package(&self, package: &Package) -> Option<Owner<'a>> {
-        let owner = *self.0.get(package.owned_by.as_ref()?)?;
-        let applies = owner.package.kind.is_os() || package.kind.family() == Family::Program;
-        (applies && !package.kind.is_os() && owner.package.id != package.id).then_some(owner)
+        let owner = *self.by_id.get(package.owned_by.as_ref()?)?;
+        owner_applies(owner.package, package).then_some(owner)
+    }
+
+    /// Returns true if the package owns a Python package.
+    pub(crate) fn has_python(&self, package: &Package) -> bool {
+        self.of_python.contains(&package.id)
     }
 }

@@ -6,6 +6,7 @@ use kedge_artifact::advisory::{Affected, Level, Range, RangeKind, Scope, Verdict
 use kedge_artifact::finding::MatchRule;
 use kedge_artifact::package::{Package, PackageDetails};
 use kedge_artifact::rpm_module::{self, UNKNOWN_STREAM};
+use kedge_products::catalog;
 use kedge_version::{Options, Scheme, VersionError, ranges};
 
 use crate::matchers::kinds::{self, Data, Naming};
@@ -341,7 +342,7 @@ pub(crate) fn fits(
     if !architecture_fits(row, package) {
         return Err(Mismatch::Architecture);
     }
-    if !module_fits(row, package) {
+    if row.scope != Scope::Cpe && !module_fits(row, package) {
         return Err(Mismatch::Module);
     }
     if row.scope == Scope::Cpe && !platform_fits(row, package, context) {
@@ -423,7 +424,16 @@ fn platform_fits(row: &Affected, package: &Package, context: &Context<'_>) -> bo
         | Data::Nowhere => "",
     };
     let target = row.qualifiers.target_software.as_str();
-    let software_fits = if host.is_empty() { context.system.runs(target) } else { target == host };
+    let is_own_language = || {
+        let product = catalog().by_cpe(&row.package);
+        product.is_some_and(|product| product.languages.iter().any(|language| language == target))
+    };
+    let software_fits = if host.is_empty() {
+        context.system.runs(target) || is_own_language()
+    } else {
+        target == host
+    };
+
     let platforms = &row.qualifiers.platforms;
     let is_host = |platform: &String| {
         !host.is_empty() && platform.strip_prefix("a:").is_some_and(|rest| rest.contains(host))

@@ -193,6 +193,15 @@ impl<'a> Run<'a> {
         let counted = owner.filter(|_| is_program).map_or(package, |owner| owner.package);
         self.coverage.count(counted, plan, self.context, self.source);
         self.problems.extend(plan.reported_problem(owner.is_some(), self.source));
+
+        if owner.is_none() {
+            self.problems.extend(coverage::unknown_product(
+                package,
+                plan,
+                self.context,
+                self.source,
+            ));
+        }
     }
 
     fn room(&self) -> usize {

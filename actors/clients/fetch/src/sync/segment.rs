@@ -105,15 +105,23 @@ impl Job {
     fn refreshed(&self, old: &Entry) -> Entry {
         let Origin { location, fetched, bytes, digest, changed_until, .. } = self.origin();
         let modified = old.input.modified.or(Some(self.modified()));
-        let input =
-            InputManifest { location, fetched, bytes, digest, changed_until, modified, ..old.input.clone() };
+        let input = InputManifest {
+            location,
+            fetched,
+            bytes,
+            digest,
+            changed_until,
+            modified,
+            ..old.input.clone()
+        };
         Entry { input, ..old.clone() }
     }
 
     /// Returns when the content changed. Parsing it again after an upgrade is not a change.
     fn modified(&self) -> Timestamp {
         let same = self.old.as_ref().filter(|old| old.input.digest == self.content.digest);
-        let known = same.filter(|_| self.content.base == Base::Body).and_then(|old| old.input.modified);
+        let known =
+            same.filter(|_| self.content.base == Base::Body).and_then(|old| old.input.modified);
 
         known.or(self.content.modified).or(self.content.changed_until).unwrap_or(self.options.now)
     }

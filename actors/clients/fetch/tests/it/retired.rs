@@ -48,7 +48,30 @@ async fn ended_fedora_releases_are_retired_and_do_not_count_as_shrinking() {
     let second = run(&options(&place, &["fedora"], 1), Some(&first)).await;
     assert_eq!(state(&second, "fedora"), &DriverState::Updated);
     assert_eq!(opened(&second).candidates(&distro("fedora", "30"), "tool").unwrap().len(), 100);
+    assert!(opened(&second).is_retired(&distro("fedora", "30")));
+    assert!(!opened(&second).is_retired(&distro("fedora", "44")));
     publish(&[(44, 3)]);
     let third = run(&options(&place, &["fedora"], 2), Some(&second)).await;
     assert!(reason(&third, "fedora").contains("shrank from 30 to 3"));
+}
+
+#[tokio::test]
+async fn a_busy_feed_that_stops_changing_causes_a_warning_until_it_changes() {
+    let place = TestDir::new();
+    let mut previous = None;
+
+    for (day, urgency, warns) in
+        [(0, "low", false), (29, "low", false), (31, "low", true), (32, "high", false)]
+    {
+        let state = json!({"status": "open", "urgency": urgency});
+        let tracker = json!({"widget": {"CVE-2030-0001": {"releases": {"trixie": state}}}});
+        place.put("security-tracker.debian.org/tracker/data/json", tracker.to_string().as_bytes());
+
+        let options = options(&place, &["debian"], day);
+        let outcome = run(&options, previous.as_ref()).await;
+
+        let warning = opened(&outcome).manifest().drivers[0].format_warning(options.now);
+        assert_eq!(warning.is_some(), warns, "day {day}");
+        previous = Some(outcome);
+    }
 }

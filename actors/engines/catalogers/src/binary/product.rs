@@ -11,22 +11,11 @@ use crate::places::file_name;
 use crate::{CatalogResult, blank, cpe, dotnet};
 use kedge_artifact::package::{Package, PackageDetails, PackageKind};
 use kedge_artifact::purl::{PurlParts, build};
+use kedge_products::catalog;
 use memchr::memmem;
 
 /// `VS_VERSION_INFO` in UTF-16.
 const MARK: &[u8] = b"V\0S\0_\0V\0E\0R\0S\0I\0O\0N\0_\0I\0N\0F\0O\0";
-
-/// Products that are commonly known by another name: product name, package name, CPE vendor and CPE
-/// product.
-const KNOWN: [(&str, &str, &str, &str); 7] = [
-    ("The OpenSSL Toolkit", "openssl", "openssl", "openssl"),
-    ("The curl library", "libcurl", "haxx", "libcurl"),
-    ("The curl executable", "curl", "haxx", "curl"),
-    ("SQLite", "sqlite", "sqlite", "sqlite"),
-    ("Python", "python", "python", "python"),
-    ("Node.js", "node", "nodejs", "node.js"),
-    ("Git", "git", "git-scm", "git"),
-];
 
 /// Streaming search for the version resource.
 #[derive(Default)]
@@ -120,16 +109,18 @@ impl Product {
         let version = self.text("ProductVersion").or_else(|| self.text("FileVersion"))?;
         // `1, 0, 0, 1` is a legacy notation.
         let version = version.replace(", ", ".");
-        let known = KNOWN.iter().find(|(name, ..)| *name == product);
+        let known =
+            catalog().products().iter().find(|known| known.windows_name.as_ref() == Some(&product));
         let words = product.split_whitespace().map(|word| word.trim_matches(['®', '™', '©']));
         let words: Vec<&str> = words.filter(|word| !word.is_empty()).collect();
-        let name = known.map_or_else(|| words.join("-"), |(_, name, ..)| (*name).to_owned());
+        let name = known.map_or_else(|| words.join("-"), |known| known.name.clone());
         let mut package = blank::installed(PackageKind::Binary, &name, &version)?;
         let (name, version) = (&*package.name, &*package.version);
         package.purl =
             build(&PurlParts { kind: "generic", name, version, ..PurlParts::default() })?;
-        let cpes =
-            known.map(|(_, _, vendor, product)| cpe::name('a', vendor, product, version, ""));
+        let cpes = known
+            .and_then(|known| known.main_cpe()?.split_once(':'))
+            .map(|(vendor, product)| cpe::name('a', vendor, product, version, ""));
         let evidence = "pe-version".to_owned();
         package.details = PackageDetails::Program { evidence, cpes: cpes.into_iter().collect() };
         package.origin = self.text("CompanyName");

@@ -12,11 +12,10 @@ use super::part::{Origin, PartBuilder};
 use super::record::{self, Head, Pieces, Record};
 use super::{Dataset, DatasetError, NORMALIZER_VERSION, Part};
 use super::{id_key, package_key, scores};
-use crate::source::SOURCES;
 use kedge_artifact::advisory::{EndOfLife, Epss, Kev, Scope};
 use kedge_artifact::time::Timestamp;
 use kedge_sha256::Sha256;
-use std::collections::{BTreeMap, HashSet};
+use std::collections::BTreeMap;
 use std::io::Write;
 
 /// An error while writing a generation.
@@ -42,7 +41,7 @@ pub enum BuildError {
 }
 
 /// Writes one generation. Parts are stored in commit order. For reproducible output, commit them in
-/// the order of [`SOURCES`] and of each feed's documents.
+/// the order of [`crate::SOURCES`] and of each feed's documents.
 pub struct GenerationBuilder<W: Write> {
     out: W,
     length: u64,
@@ -239,32 +238,8 @@ impl<W: Write> GenerationBuilder<W> {
         Ok(&self.parts[self.parts.len() - 1])
     }
 
-    /// Returns the records whose rows are replaced because another feed has a record with the same
-    /// ID.
-    fn replaced(&self) -> HashSet<(u32, u16)> {
-        let own = || self.ids.iter().filter(|(_, place)| place.row == IdKind::Own.number());
-        let of = |driver: &str, place: &Place| {
-            let inside = |part: &Part| {
-                part.driver == driver
-                    && (part.first_block..part.first_block + part.blocks).contains(&place.block)
-            };
-            self.parts.iter().any(inside)
-        };
-        let mut found = HashSet::new();
-        for source in SOURCES {
-            let Some(target) = source.replaces() else { continue };
-            let ids: HashSet<u64> =
-                own().filter(|(_, place)| of(source.name, place)).map(|(key, _)| *key).collect();
-            let given_up = own().filter(|(key, place)| ids.contains(key) && of(target, place));
-            found.extend(given_up.map(|(_, place)| (place.block, place.slot)));
-        }
-        found
-    }
-
     /// Writes all sections and returns their positions.
     fn sections(&mut self) -> Result<Directory, BuildError> {
-        let replaced = self.replaced();
-        self.packages.retain(|(_, place)| !replaced.contains(&(place.block, place.slot)));
         let by_release = |end: &EndOfLife| (end.product.clone(), end.release.clone());
         self.ends.sort_by_key(by_release);
         self.ends.dedup_by_key(|end| by_release(end));

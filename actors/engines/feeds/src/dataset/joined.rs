@@ -86,7 +86,8 @@ impl Dataset {
             parts.filter(|part| part.scopes.iter().any(|count| count.scope == *scope)).peekable();
 
         parts.peek().is_some()
-            && parts.all(|part| part.document.ends_with(RETIRED) || has_tracker && part.driver == LISTS)
+            && parts
+                .all(|part| part.document.ends_with(RETIRED) || has_tracker && part.driver == LISTS)
     }
 
     fn feed_has_scope(&self, driver: &str, scope: &Scope) -> bool {

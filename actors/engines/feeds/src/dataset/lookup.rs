@@ -5,7 +5,7 @@ use super::joined::every_release;
 use super::record::{Head, Pieces, Texts, decode, nth};
 use super::{Dataset, DatasetError, Part, id_key, package_key};
 use crate::source::{SOURCES, Source};
-use crate::{names, text};
+use crate::{names, nvd, text};
 use kedge_artifact::advisory::{
     Advisory, AdvisorySource, Affected, Candidate, EndOfLife, Epss, Kev, Scope, SourceError,
     Vulnerability,
@@ -105,7 +105,8 @@ impl Dataset {
         Ok(candidates)
     }
 
-    /// Returns true if another feed has a record whose rows replace the rows of `record`.
+    /// Returns true if another feed retracts the rows of `record`. Otherwise, the matcher combines
+    /// the rows of both.
     fn is_replaced(&self, record: &Vulnerability) -> Result<bool, DatasetError> {
         let replacing = SOURCES.iter().find(|source| source.replaces() == Some(&record.driver));
         let Some(Source { name, .. }) = replacing else { return Ok(false) };
@@ -114,7 +115,7 @@ impl Dataset {
         let mut is_replaced = false;
         self.each_record(&places, &mut |_, head| {
             let (id, driver, ..) = head.names()?;
-            is_replaced |= id == record.id && driver == *name;
+            is_replaced |= id == record.id && driver == *name && nvd::retracts(&head.affected()?);
             Ok(())
         })?;
         Ok(is_replaced)

@@ -16,7 +16,18 @@ pub const SEGMENTS_FORMAT_VERSION: u32 = 4;
 
 /// Feeds that change at least weekly. Those of which a scan may fetch only one quiet release or
 /// ecosystem are not listed.
-const BUSY_FEEDS: [&str; 10] = ["bitnami", "chainguard", "debian", "epss", "govulndb", "kev", "minimos", "nvd-overrides", "rhel", "wolfi"];
+const BUSY_FEEDS: [&str; 10] = [
+    "bitnami",
+    "chainguard",
+    "debian",
+    "epss",
+    "govulndb",
+    "kev",
+    "minimos",
+    "nvd-overrides",
+    "rhel",
+    "wolfi",
+];
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Manifest {
@@ -91,13 +102,17 @@ impl DriverManifest {
     fn frozen_warning(&self) -> Option<String> {
         let modified = self.inputs.iter().filter_map(|input| input.modified).max()?;
         let fetched = self.inputs.iter().map(|input| input.fetched).max()?;
-        if !BUSY_FEEDS.contains(&self.name.as_str()) || fetched <= modified.plus_ms(limits::FROZEN_MS) {
+        if !BUSY_FEEDS.contains(&self.name.as_str())
+            || fetched <= modified.plus_ms(limits::FROZEN_MS)
+        {
             return None;
         }
 
         let time = modified.to_string();
         let day = time.split('T').next().unwrap_or_default();
-        Some(format!("the data has not changed since {day}, so its source may be retired or outdated"))
+        Some(format!(
+            "the data has not changed since {day}, so its source may be retired or outdated"
+        ))
     }
 }
 

@@ -4,6 +4,7 @@
 //! for each source (<https://csrc.nist.gov/schema/nvd/api/2.0/cve_affected_1.0.json>). NVD does not
 //! review this data, so anything ambiguous produces no row.
 
+mod notation;
 mod packages;
 mod versions;
 
@@ -11,7 +12,7 @@ use super::configuration::{self, Rows};
 use super::cpe::Cpe;
 use crate::json::{self, null_default};
 use crate::{limits, text};
-use kedge_artifact::advisory::Affected;
+use kedge_products::catalog;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use std::collections::{BTreeMap, BTreeSet};
@@ -49,101 +50,150 @@ struct Product {
     versions: Vec<Entry>,
 }
 
-/// Vendor and product as a CNA writes them, with the name in the CPE dictionary where that differs.
-const NAMES: [(&str, &str, &str); 19] = [
-    ("apache_software_foundation", "apache_http_server", "apache:http_server"),
-    ("composer", "composer", "getcomposer:composer"),
-    ("curl", "curl", "haxx:curl"),
-    ("denoland", "deno", "deno:deno"),
-    ("f5", "nginx_open_source", "f5:nginx"),
-    ("isc", "bind_9", "isc:bind"),
-    ("linux", "linux", "linux:linux_kernel"),
-    ("moby", "moby", "mobyproject:moby"),
-    ("mozilla", "firefox_esr", "mozilla:firefox"),
-    ("n/a", "postgresql", "postgresql:postgresql"),
-    ("nlnet_labs", "unbound", "nlnetlabs:unbound"),
-    ("node.js", "node", "nodejs:node.js"),
-    ("node.js", "node.js", "nodejs:node.js"),
-    ("nodejs", "node", "nodejs:node.js"),
-    ("oracle_corporation", "mysql_server", "oracle:mysql"),
-    ("php_group", "php", "php:php"),
-    ("python_software_foundation", "cpython", "python:python"),
-    ("the_gnu_c_library", "glibc", "gnu:glibc"),
-    ("tukaani-project", "xz", "tukaani:xz"),
-];
+/// Prefixes of the `platforms` that are processors, and so do not exclude Linux.
+const PROCESSORS: [&str; 6] = ["32", "64", "arm", "powerpc", "s390", "x86"];
 
 /// `vendor:product` and target software.
 type Name = (String, String);
 
-/// Returns the rows for the `affected` items from `cna`. Items from other sources are guesses and
-/// are ignored.
-pub(super) fn rows(affected: &RawValue, cna: &str) -> Rows {
-    read(affected, cna).unwrap_or(Rows { rows: Vec::new(), skipped: 1 })
+/// The CNA's part of a CVE record.
+pub(super) struct VendorRecord<'a> {
+    pub(super) affected: &'a RawValue,
+    /// Items of `affected` from other sources are guesses and are ignored.
+    pub(super) cna: &'a str,
+    pub(super) description: &'a str,
+    /// True if the record also has NVD's configurations.
+    pub(super) is_analyzed: bool,
 }
 
-/// Returns the rows for the registry packages among the `affected` items from `cna`.
-pub(super) fn package_rows(affected: &RawValue, cna: &str) -> Vec<Affected> {
-    if !["\"packageURL\"", "\"collectionURL\""].iter().any(|key| affected.get().contains(key)) {
-        return Vec::new();
-    }
+impl VendorRecord<'_> {
+    /// Adds no rows if the data is malformed or over a limit. The record keeps its ratings.
+    pub(super) fn add_rows(&self, rows: &mut Rows) {
+        let products = self.products();
+        let read = products.as_ref().and_then(|products| self.product_rows(products));
+        let mut vendor_rows = read.unwrap_or(Rows { rows: Vec::new(), skipped: 1 });
 
-    let products = products(affected, cna).unwrap_or_default();
-    let entry_count: usize = products.iter().map(|product| product.versions.len()).sum();
-    if entry_count > limits::CNA_VERSIONS { Vec::new() } else { packages::rows(&products) }
-}
-
-fn products(affected: &RawValue, cna: &str) -> Option<Vec<Product>> {
-    let mut products: Vec<Product> = Vec::new();
-    for contribution in json::part::<Vec<Contribution<'_>>>(affected).ok()? {
-        if let Some(raw) = contribution.affected_data.filter(|_| contribution.source == cna) {
-            products.extend(json::part::<Vec<Product>>(raw).ok()?);
+        if self.is_analyzed {
+            vendor_rows.rows.iter_mut().for_each(|row| row.qualifiers.mark_as_from_vendor());
+        } else {
+            rows.skipped += vendor_rows.skipped;
         }
-    }
-    Some(products)
-}
 
-/// Returns `None` if the data is malformed or over a limit. The record keeps its ratings.
-fn read(affected: &RawValue, cna: &str) -> Option<Rows> {
-    let products = products(affected, cna)?;
+        rows.rows.append(&mut vendor_rows.rows);
+        rows.rows.extend(packages::rows(&products.unwrap_or_default()));
+    }
 
-    // A product can be listed once for each release branch. Its entries are combined, because the
-    // ranges of one branch limit the ranges of the others.
-    let mut listed: BTreeMap<Name, Vec<&Product>> = BTreeMap::new();
-    let (mut rows, mut entry_count) = (Rows::default(), 0);
-    for product in &products {
-        let names = product.names();
-        rows.skipped += usize::from(names.is_empty());
-        entry_count += names.len() * product.versions.len();
-        names.into_iter().for_each(|name| listed.entry(name).or_default().push(product));
+    fn products(&self) -> Option<Vec<Product>> {
+        let mut products: Vec<Product> = Vec::new();
+        for contribution in json::part::<Vec<Contribution<'_>>>(self.affected).ok()? {
+            if let Some(raw) =
+                contribution.affected_data.filter(|_| contribution.source == self.cna)
+            {
+                products.extend(json::part::<Vec<Product>>(raw).ok()?);
+            }
+        }
+
+        let entry_count: usize = products.iter().map(|product| product.versions.len()).sum();
+        (entry_count <= limits::CNA_VERSIONS).then_some(products)
     }
-    if entry_count > limits::CNA_VERSIONS {
-        return None;
+
+    fn product_rows(&self, products: &[Product]) -> Option<Rows> {
+        // A product can be listed once for each release branch. Its entries are combined, because the
+        // ranges of one branch limit the ranges of the others.
+        let mut listed: BTreeMap<Name, Vec<&Product>> = BTreeMap::new();
+        let mut rows = Rows::default();
+        let mut entry_count = 0;
+        for product in products {
+            let names = product.names(self);
+            rows.skipped += usize::from(names.is_empty());
+            entry_count += names.len() * product.versions.len();
+            names.into_iter().for_each(|name| listed.entry(name).or_default().push(product));
+        }
+        if entry_count > limits::CNA_VERSIONS {
+            return None;
+        }
+
+        for ((package, target_software), mut products) in listed {
+            // The components of a product may have versions of their own, as Erlang/OTP's do.
+            if products.iter().any(|product| product.is_whole()) {
+                products.retain(|product| product.is_whole());
+            }
+
+            let cataloged = catalog().by_cpe(&package);
+            let spans = products
+                .iter()
+                .map(|it| versions::spans(&it.versions, &it.default_status, cataloged));
+            let spans: Option<Vec<Vec<Span>>> = spans.collect();
+            let affected =
+                versions::affected(spans.unwrap_or_default().concat(), cataloged).ok()?;
+
+            let found = configuration::finish((package, target_software, Vec::new()), affected);
+            rows.skipped += usize::from(found.is_empty());
+            rows.rows.extend(found);
+        }
+        Some(rows)
     }
-    for ((package, target_software), products) in listed {
-        let spans = products.iter().map(|it| versions::spans(&it.versions, &it.default_status));
-        let spans: Option<Vec<Vec<Span>>> = spans.collect();
-        let affected = versions::affected(spans.unwrap_or_default().concat()).ok()?;
-        let found = configuration::finish((package, target_software, Vec::new()), affected);
-        rows.skipped += usize::from(found.is_empty());
-        rows.rows.extend(found);
-    }
-    Some(rows)
 }
 
 impl Product {
-    fn names(&self) -> BTreeSet<Name> {
+    fn names(&self, record: &VendorRecord<'_>) -> BTreeSet<Name> {
         let Some(system) = self.system() else { return BTreeSet::new() };
-        let (vendor, product) = (cpe_word(&self.vendor), cpe_word(&self.name));
+        let vendor = cpe_word(&self.vendor);
+        let product = cpe_word(&self.name);
+        let spelled = format!("{vendor}:{product}");
+
         let mut names = self.stated_names(&product, system);
-        if let Some((.., name)) = NAMES.iter().find(|row| row.0 == vendor && row.1 == product) {
-            names.insert(((*name).to_owned(), system.to_owned()));
+        if let Some(slug) = self.wordpress_slug() {
+            names.insert((format!("{slug}:{slug}"), "wordpress".to_owned()));
+        } else if let Some(cataloged) = self.cataloged(record) {
+            let own = if cataloged.cpes.contains(&spelled) {
+                Some(&*spelled)
+            } else {
+                cataloged.main_cpe()
+            };
+            let builds = catalog().other_builds(cataloged);
+            let builds = builds
+                .filter(|build| !build.lacks.iter().any(|part| record.description.contains(part)));
+
+            let cpes = own.into_iter().chain(builds.filter_map(|build| build.main_cpe()));
+            names.extend(cpes.map(|cpe| (cpe.to_owned(), system.to_owned())));
         } else if self.cpes.is_empty() && self.is_named_by(&vendor, &product) {
-            names.insert((format!("{vendor}:{product}"), system.to_owned()));
+            names.insert((spelled, system.to_owned()));
         }
+
         names.retain(|(name, target)| {
             text::is_word(&format!("{name}:{target}"), limits::NAME_CHARS)
+                && (!record.is_analyzed || is_looked_up(name))
         });
         names
+    }
+
+    fn cataloged(&self, record: &VendorRecord<'_>) -> Option<&'static kedge_products::Product> {
+        // A package in a registry may be a client library or an optional module.
+        if let Some((_, package)) = packages::package(self) {
+            return catalog().by_archive(&package);
+        }
+
+        // CNAs that serve many projects give no vendor. The name alone is too weak to add to an analysis.
+        let name = if self.name.is_empty() { &self.package_name } else { &self.name };
+        let uses_name_alone = matches!(&*self.vendor, "" | "n/a") && !record.is_analyzed;
+
+        catalog()
+            .by_spelling(&self.vendor, name)
+            .or_else(|| uses_name_alone.then(|| catalog().by_spelling(name, name))?)
+    }
+
+    /// Returns the directory name of a WordPress plugin, by which installed plugins are looked up.
+    fn wordpress_slug(&self) -> Option<String> {
+        let is_plugin =
+            self.collection_url.contains("wordpress.") && self.collection_url.contains("/plugins");
+        (is_plugin && !self.package_name.is_empty()).then(|| cpe_word(&self.package_name))
+    }
+
+    /// Returns false for a component of the product.
+    fn is_whole(&self) -> bool {
+        let package = self.package_name.rsplit('/').next().unwrap_or_default();
+        package.is_empty() || cpe_word(package) == cpe_word(&self.name)
     }
 
     /// Returns the applications in `cpes`. Their versions are ignored, because some CNAs put the
@@ -184,11 +234,20 @@ impl Product {
         let includes_linux = |platform: &String| {
             platform.contains("linux") || matches!(platform.as_str(), "unix" | "all" | "any")
         };
-        if platforms.is_empty() || platforms.iter().any(includes_linux) {
+        let is_processor =
+            |platform: &String| PROCESSORS.iter().any(|name| platform.starts_with(name));
+        if platforms.iter().all(is_processor) || platforms.iter().any(includes_linux) {
             return Some("");
         }
         platforms.iter().any(|platform| platform.contains("windows")).then_some("windows")
     }
+}
+
+/// Returns true for a cataloged product, and for the name that is guessed for other packages. Keeping
+/// every other vendor's row beside NVD's analysis would only enlarge the data.
+fn is_looked_up(name: &str) -> bool {
+    catalog().by_cpe(name).is_some()
+        || name.split_once(':').is_some_and(|(vendor, product)| vendor == product)
 }
 
 /// Spells a name as the CPE dictionary does: in lower case, with underscores for spaces.

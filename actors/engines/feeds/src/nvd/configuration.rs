@@ -194,13 +194,22 @@ pub(super) fn finish(
     let fixes = versions.fixes();
     let state = if fixes.is_empty() { FixState::Unknown } else { FixState::Fixed };
     versions.rows(Affected {
+        qualifiers: Qualifiers { target_software, platforms, ..Qualifiers::default() },
+        fix: Fix { state, versions: fixes, ..Fix::default() },
+        ..row(package)
+    })
+}
+
+/// Returns a product's row without versions.
+pub(super) fn row(package: String) -> Affected {
+    Affected {
         scope: Scope::Cpe,
         package,
         level: Level::Product,
         verdict: Verdict::Affected,
         ranges: Vec::new(),
         versions: Vec::new(),
-        qualifiers: Qualifiers { target_software, platforms, ..Qualifiers::default() },
-        fix: Fix { state, versions: fixes, ..Fix::default() },
-    })
+        qualifiers: Qualifiers::default(),
+        fix: Fix::default(),
+    }
 }

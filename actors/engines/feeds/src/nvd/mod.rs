@@ -3,13 +3,16 @@
 //!
 //! Sources: <https://nvd.nist.gov/developers/vulnerabilities> and
 //! <https://github.com/anchore/nvd-data-overrides>. Rows identify products by CPE (`cpe`). They
-//! come from NVD's configurations (`configuration`) or, if there are none, from the data of the CVE
-//! numbering authority (`cna`). `file` streams the large feed files.
+//! come from NVD's configurations (`configuration`) and from the data of the CVE numbering authority
+//! (`cna`), or from `overrides`. `file` streams the large feed files.
 
 mod cna;
 mod configuration;
 mod cpe;
 pub(crate) mod file;
+mod overrides;
+
+pub(crate) use overrides::{parse_overrides, retracts};
 
 use crate::json::{self, null_default};
 use crate::parse::{Output, ParseError, ReadSeek};
@@ -34,7 +37,6 @@ struct Cve<'a> {
     /// The CNA.
     #[serde(default, deserialize_with = "null_default")]
     source_identifier: String,
-    /// Parsed only for a record without configurations.
     #[serde(borrow)]
     affected: Option<&'a RawValue>,
     #[serde(default, deserialize_with = "null_default")]
@@ -148,17 +150,19 @@ fn advisory(driver: &str, cve: Cve<'_>, left_out: &mut usize) -> Result<Advisory
     if !text::is_cve(&cve.id) {
         return Err("invalid CVE ID".into());
     }
-    let mut rows = match cve.affected.filter(|_| cve.configurations.is_empty()) {
-        Some(affected) => cna::rows(affected, &cve.source_identifier),
-        None => configuration::rows(&cve.configurations)?,
-    };
+
+    let english = cve.descriptions.iter().find(|text| text.lang.starts_with("en"));
+    let description = english.map_or("", |text| &text.value);
+
+    let mut rows = configuration::rows(&cve.configurations)?;
     if let Some(affected) = cve.affected {
-        rows.rows.extend(cna::package_rows(affected, &cve.source_identifier));
+        let is_analyzed = !cve.configurations.is_empty();
+        let record =
+            cna::VendorRecord { affected, cna: &cve.source_identifier, description, is_analyzed };
+        record.add_rows(&mut rows);
     }
     *left_out += rows.skipped;
-    let english = |texts: &[Text]| {
-        texts.iter().find(|text| text.lang.starts_with("en")).map(|text| text.value.clone())
-    };
+
     let mut cwes: Vec<String> = Vec::new();
     for weakness in cve.weaknesses.iter().flat_map(|weakness| &weakness.description) {
         // `NVD-CWE-noinfo` and `NVD-CWE-Other` carry no information.
@@ -179,10 +183,7 @@ fn advisory(driver: &str, cve: Cve<'_>, left_out: &mut usize) -> Result<Advisory
         modified: cve.last_modified.parse().ok(),
         withdrawn: None,
         summary: String::new(),
-        details: text::truncate(
-            &english(&cve.descriptions).unwrap_or_default(),
-            limits::DETAILS_CHARS,
-        ),
+        details: text::truncate(description, limits::DETAILS_CHARS),
         cwes,
     };
     Ok(Advisory { vulnerability, affected: rows.rows })
@@ -230,73 +231,4 @@ fn link(reference: &Reference) -> Option<Link> {
         () => "WEB",
     };
     text::link(&reference.url, kind)
-}
-
-/// One override file.
-#[derive(Deserialize)]
-struct Override {
-    #[serde(rename = "_annotation")]
-    annotation: Annotation,
-    cve: Replacement,
-}
-
-#[derive(Deserialize)]
-struct Annotation {
-    cve_id: String,
-    #[serde(default, deserialize_with = "null_default")]
-    published: String,
-    #[serde(default, deserialize_with = "null_default")]
-    modified: String,
-    #[serde(default, deserialize_with = "null_default")]
-    description: String,
-    #[serde(default, deserialize_with = "null_default")]
-    references: Vec<String>,
-}
-
-#[derive(Deserialize)]
-struct Replacement {
-    #[serde(default, deserialize_with = "null_default")]
-    configurations: Vec<Configuration>,
-}
-
-/// Parses the overrides. Each CVE has one record, whose rows replace NVD's. A record without rows
-/// means that NVD's CPEs are wrong.
-pub(crate) fn parse_overrides(
-    driver: &str,
-    input: &mut dyn ReadSeek,
-    out: &mut Output<'_>,
-) -> Result<(), ParseError> {
-    let mut left_out = 0;
-    archive::each_record(input, out, &mut |name, bytes, out| match replacement(
-        driver,
-        bytes,
-        &mut left_out,
-    ) {
-        Ok(advisory) => out.advisory(advisory),
-        Err(message) => out.skip("nvd_override_unusable", name, message),
-    })?;
-    report_skipped(left_out, out);
-    Ok(())
-}
-
-fn replacement(driver: &str, bytes: &[u8], left_out: &mut usize) -> Result<Advisory, String> {
-    let record: Override = serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
-    let about = record.annotation;
-    let cve = Cve {
-        id: about.cve_id,
-        source_identifier: String::new(),
-        affected: None,
-        published: about.published,
-        last_modified: about.modified,
-        vuln_status: String::new(),
-        cve_tags: Vec::new(),
-        descriptions: vec![Text { lang: "en".into(), value: about.description }],
-        metrics: BTreeMap::new(),
-        weaknesses: Vec::new(),
-        configurations: record.cve.configurations,
-        references: Vec::from_iter(
-            about.references.into_iter().map(|url| Reference { url, tags: Vec::new() }),
-        ),
-    };
-    advisory(driver, cve, left_out)
 }

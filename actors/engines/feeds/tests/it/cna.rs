@@ -143,6 +143,12 @@ fn products_are_named_by_cpes_then_by_vendor_and_product() {
         json!({"vendor": "Python Software Foundation", "product": "CPython"}),
         &["python:python"],
     );
+    check(json!({"vendor": "a", "product": "b", "platforms": ["x86", "64 bit"]}), &["a:b"]);
+    check(json!({"packageName": "samba"}), &["samba:samba"]);
+    check(
+        json!({"packageName": "shop-forms", "collectionURL": "https://wordpress.example/plugins"}),
+        &["shop-forms:shop-forms wordpress"],
+    );
     check(json!({"vendor": "n/a", "product": "n/a"}), &[]);
     check(json!({"vendor": "a", "product": "b", "packageName": "c"}), &[]);
     check(json!({"vendor": "a", "product": "b", "collectionURL": "https://pypi.python.org/"}), &[]);
@@ -152,7 +158,7 @@ fn products_are_named_by_cpes_then_by_vendor_and_product() {
 }
 
 #[test]
-fn only_the_cna_counts_and_only_without_configurations() {
+fn an_uncataloged_product_counts_only_from_the_cna_and_without_configurations() {
     let products = json!([{"vendor": "a", "product": "b", "versions": [{"version": "1.0", "status": "affected"}]}]);
     let from = |source: &str| json!([{"source": source, "affectedData": products}]);
     let packages = |cve: Value| -> Vec<String> {
@@ -186,4 +192,67 @@ fn a_package_in_a_registry_gets_a_row_in_its_ecosystem() {
 
     let private = json!({"packageURL": "pkg:npm/core?repository_url=npm.example"});
     assert_eq!(named(private, "1.2.0"), [""; 0]);
+}
+
+#[test]
+fn the_notations_of_cataloged_vendors_are_read() {
+    let fixes = ["1.26.2", "1.27.1"].map(|at| json!({"at": at, "status": "unaffected"}));
+
+    for (name, mut entry, expected) in [
+        (
+            "nodejs:node",
+            json!({"version": "22.22.3", "lessThanOrEqual": "22.22.3"}),
+            ">=22<=22.22.3",
+        ),
+        ("Apache:Apache HTTP Server", json!({"version": "2.4.66"}), "=2.4.66"),
+        ("Oracle:Oracle Java SE", json!({"version": "Oracle Java SE:8u421"}), ">=8<=8.0.429"),
+        ("Oracle:Oracle Java SE", json!({"version": "8u421-perf"}), ""),
+        ("Oracle:Oracle Java SE", json!({"version": "Oracle GraalVM for JDK:17.0.8"}), ""),
+        ("Oracle:MySQL Server", json!({"version": "5.7.40 and prior"}), "<=5.7.40"),
+        ("Joomla! Project:Joomla! CMS", json!({"version": "4.0.0-4.4.9"}), ">=4.0.0<=4.4.9"),
+        ("Atlassian:Confluence Server", json!({"version": ">= 8.1.0"}), ">=8.1.0<=8.1.99999"),
+        (
+            "n/a:PostgreSQL",
+            json!({"version": "17", "lessThan": "17.1", "versionType": "rpm"}),
+            ">=17<17.1",
+        ),
+        (
+            "Zabbix:Zabbix",
+            json!({"version": "7.0.0", "lessThan": "7.0.4", "versionType": "git"}),
+            ">=7.0.0<7.0.4",
+        ),
+        (
+            "Elastic:Kibana",
+            json!({"version": "7.7.0, 8.0.0", "lessThan": "7.17.23, 8.14.2"}),
+            ">=7.7.0<7.17.23 >=8.0.0<8.14.2",
+        ),
+        (
+            "F5:NGINX Open Source",
+            json!({"version": "1.5.13", "lessThan": "*", "changes": fixes}),
+            ">=1.5.13<1.26.2 >=1.27<1.27.1",
+        ),
+        (
+            "Mozilla:Firefox",
+            json!({"version": "149", "lessThanOrEqual": "*", "status": "unaffected"}),
+            "<149",
+        ),
+    ] {
+        let (vendor, product) = name.split_once(':').unwrap();
+        entry.as_object_mut().unwrap().entry("status").or_insert(json!("affected"));
+
+        let rows = rows(&json!([{"vendor": vendor, "product": product, "versions": [entry]}]));
+
+        assert_eq!(rows.first().map(line).unwrap_or_default(), expected, "{name}");
+    }
+}
+
+#[test]
+fn the_versions_of_a_component_do_not_apply_to_its_product() {
+    let products = [("ssh", "3.0.1", "5.3.3"), ("erlang/otp", "17.0", "28.0.3")].map(|(package, first, fix)| {
+        let changes = [json!({"at": fix, "status": "unaffected"})];
+        let entry = json!({"version": first, "lessThan": "*", "status": "affected", "changes": changes});
+        json!({"vendor": "Erlang", "product": "OTP", "packageName": package, "versions": [entry]})
+    });
+
+    assert_eq!(line(&rows(&json!(products))[0]), ">=17.0<28.0.3");
 }

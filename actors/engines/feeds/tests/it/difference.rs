@@ -118,11 +118,12 @@ fn tables_and_overrides_touch_the_packages_of_their_cves() {
     let expect = [
         // Newly added to KEV.
         ("test-pkg", Change::Changed),
+        ("null:null", Change::Added),
         ("test:test_proxy", Change::Added),
-        ("test:test_server", Change::Removed),
+        ("test:test_server", Change::Changed),
     ];
     assert_eq!(packages, expect);
     assert_eq!((found.kev.len(), found.ends_of_life.len(), found.scores), (2, 0, 0));
     let (back, _) = compare(&new, &old);
-    assert_eq!(back.packages.values().filter(|change| **change == Change::Removed).count(), 1);
+    assert_eq!(back.packages.values().filter(|change| **change == Change::Removed).count(), 2);
 }

@@ -1,11 +1,13 @@
 //! Follows documents in the upstreams' formats through the dataset to their findings.
 
 mod amazon;
+mod conda;
 mod debian;
 mod errata;
 mod go;
 mod oracle;
 mod photon;
+mod products;
 mod ratings;
 mod red_hat;
 mod releases;

@@ -2,15 +2,16 @@
 //!
 //! A CPE (Common Platform Enumeration) name identifies a product; the format is the CPE 2.3
 //! formatted string (NISTIR 7695, section 6.2). Vendor and product are always both required,
-//! because a wildcard would match unrelated products with the same name. `products` maps package
-//! names to products, `siblings` lists known false positives, and `system` checks platform
-//! conditions.
+//! because a wildcard would match unrelated products with the same name. The product catalog maps
+//! package names to products. `sources` combines the statements about a product, `siblings` lists
+//! known false positives, and `system` checks platform conditions.
 
-mod products;
 mod siblings;
+pub(crate) mod sources;
 mod system;
 
 use kedge_artifact::package::{Package, PackageDetails, PackageKind};
+use kedge_products::{Product, VersionOrder, catalog};
 use kedge_version::Scheme;
 
 use crate::limits::CPES_PER_PACKAGE_MAX;
@@ -28,14 +29,15 @@ pub(crate) struct Name {
     pub(crate) version: String,
 }
 
-/// Returns the package's declared CPEs, or else the guesses that `naming` allows.
+/// Returns the package's declared CPEs, or else the guesses that `naming` allows, with their
+/// aliases.
 pub(crate) fn names(package: &Package, naming: Naming) -> Vec<Name> {
     let version = upstream_version(package);
     let mut names: Vec<Name> = stated(package).filter_map(|cpe| parse(cpe, version)).collect();
     if names.is_empty() {
         let products = match naming {
             Naming::Stated => Vec::new(),
-            Naming::Upstream => products::of(os::source_name(package)),
+            Naming::Upstream => upstream(os::source_name(package)),
             Naming::Library(_) => library(package),
         };
         let name = |product: String| {
@@ -49,21 +51,48 @@ pub(crate) fn names(package: &Package, naming: Naming) -> Vec<Name> {
     names.sort_by(|a, b| a.product.cmp(&b.product));
     names.dedup_by(|a, b| a.product == b.product);
     names.truncate(CPES_PER_PACKAGE_MAX);
+
+    // A library is not the program with the same name.
+    if matches!(naming, Naming::Library(_)) { names } else { with_aliases(names) }
+}
+
+/// Appends the other CPEs that feeds use for the same products.
+fn with_aliases(mut names: Vec<Name>) -> Vec<Name> {
+    for Name { product, version } in names.clone() {
+        for alias in catalog().by_cpe(&product).into_iter().flat_map(Product::all_cpes) {
+            if names.iter().all(|name| name.product != alias) {
+                names.push(Name { product: alias.to_owned(), version: version.clone() });
+            }
+        }
+    }
     names
+}
+
+/// Returns the products of a source package, or guesses from its name if the catalog has none.
+fn upstream(package: &str) -> Vec<String> {
+    let name = package.to_lowercase();
+    match catalog().by_package(&name).filter(|product| !product.cpes.is_empty()) {
+        Some(product) => product.cpes.iter().chain(&product.includes).cloned().collect(),
+        None => vec![format!("{name}:{name}"), format!("{name}_project:{name}")],
+    }
 }
 
 /// Parses the CPEs assigned to a package. A CPE without a version gets the installed version.
 pub(crate) fn given(package: &Package, cpes: &[String]) -> Vec<Name> {
     let version = upstream_version(package);
-    cpes.iter().filter_map(|cpe| parse(cpe, version)).take(CPES_PER_PACKAGE_MAX).collect()
+    with_aliases(
+        cpes.iter().filter_map(|cpe| parse(cpe, version)).take(CPES_PER_PACKAGE_MAX).collect(),
+    )
 }
 
 /// Returns the version scheme of a product.
 pub(crate) fn scheme_of(product: &str) -> Scheme {
-    match product.split_once(':') {
-        Some(("openssl", "openssl")) => Scheme::Openssl,
-        Some((_, product)) if is_java(product) => Scheme::Jvm,
-        Some(_) | None => Scheme::Fuzzy,
+    let is_other_java = product.split_once(':').is_some_and(|(_, name)| is_java(name));
+    match catalog().by_cpe(product).map(|product| product.version_order) {
+        Some(VersionOrder::Openssl) => Scheme::Openssl,
+        Some(VersionOrder::Java) => Scheme::Jvm,
+        None if is_other_java => Scheme::Jvm,
+        Some(VersionOrder::Generic) | None => Scheme::Fuzzy,
     }
 }
 

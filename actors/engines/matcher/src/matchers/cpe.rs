@@ -37,7 +37,7 @@ pub(super) fn cpe_lookups(package: &Package, naming: Naming, role: Role) -> Vec<
     cpe::names(package, naming).into_iter().map(|name| cpe_lookup(name, role)).collect()
 }
 
-fn cpe_lookup<'a>(name: cpe::Name, role: Role) -> Lookup<'a> {
+pub(super) fn cpe_lookup<'a>(name: cpe::Name, role: Role) -> Lookup<'a> {
     Lookup {
         scope: &CPE,
         scheme: cpe::scheme_of(&name.product),

@@ -17,8 +17,11 @@ use kedge_artifact::java::{CLASSES_NOT_IDENTIFIED, is_alike, is_organization, re
 use kedge_artifact::package::{Package, PackageDetails};
 use kedge_artifact::problem::Problem;
 use kedge_artifact::sbom::Sbom;
+use kedge_products::{Product, catalog};
 
-use super::{Context, Plan, ecosystem_lookup, without_version};
+use super::cpe::cpe_lookup;
+use super::{Context, Plan, Role, ecosystem_lookup, without_version};
+use crate::cpe::Name;
 
 /// Code of the remark about archives that could not be identified.
 pub const JAVA_NOT_IDENTIFIED: &str = "java_not_identified";
@@ -41,7 +44,22 @@ pub(super) fn plan<'a>(package: &'a Package, _: &'a Context<'a>) -> Plan<'a> {
     }
     let others = other_readings(package).into_iter().map(Cow::Owned);
     let names = [name].into_iter().chain(distribution(package).map(Cow::Borrowed)).chain(others);
-    Plan::of(names.filter_map(|name| ecosystem_lookup(package, name, &package.version)).collect())
+    let lookups = names.filter_map(|name| ecosystem_lookup(package, name, &package.version));
+
+    // GitHub reviews a vendor's record days or weeks after its publication.
+    let products = products(package).into_iter().map(|name| cpe_lookup(name, Role::Disclosure));
+    Plan::of(lookups.chain(products).collect())
+}
+
+/// Returns the CPEs of the cataloged product that an archive represents.
+pub(crate) fn products(package: &Package) -> Vec<Name> {
+    let product = catalog().by_archive(&coordinates(package));
+    let name = |cpe: &str| Name {
+        product: cpe.to_owned(),
+        version: Product::release(&package.version).to_owned(),
+    };
+
+    product.into_iter().flat_map(Product::all_cpes).map(name).collect()
 }
 
 /// Returns other ways to read a file name that may start with a group. The cataloger cannot tell

@@ -7,7 +7,7 @@ use kedge_artifact::advisory::Scope;
 use kedge_artifact::package::{Package, PackageKind};
 use kedge_version::Scheme;
 
-use super::{Context, Plan, action, cpe, go, java, language, os, rpm, rust};
+use super::{Context, Plan, action, conda, cpe, go, java, language, os, rpm, rust};
 
 /// How packages of one kind are matched.
 pub(crate) struct Kind {
@@ -78,7 +78,7 @@ static KINDS: [Kind; PackageKind::ALL.len()] = [
     by_cpe(K::Snap, Upstream),
     by_cpe(K::Nix, Upstream),
     by_cpe(K::Brew, Upstream),
-    by_cpe(K::Conda, Upstream),
+    Kind { plan: conda::plan, ..by_cpe(K::Conda, Upstream) },
     by_cpe(K::Pear, Library("php")),
     with_names(Names::Lower, ecosystem(K::Dart, "pub", Scheme::Pub)),
     with_names(Names::Repository, ecosystem(K::Swift, "swifturl", Scheme::Semver)),

@@ -7,6 +7,7 @@
 pub(crate) mod kinds;
 
 mod action;
+pub(crate) mod conda;
 mod cpe;
 pub(crate) mod go;
 pub(crate) mod java;

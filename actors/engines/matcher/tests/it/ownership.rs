@@ -107,3 +107,15 @@ fn a_rebuild_stands_in_only_together_with_its_upstreams_disclosures() {
     let result = matches(distro("almalinux", "9.3"), packages, &both);
     assert_eq!(suppressed(&result), ["owned_by_os_package GHSA-1 requests"]);
 }
+
+#[test]
+fn an_installed_conda_package_leaves_its_findings_to_its_python_package() {
+    use kedge_artifact::package::PackageKind;
+
+    let feed = feed(vec![row("pypi", "torch", "PYSEC-1").fixed("2.0")]);
+    let conda = package(PackageKind::Conda, "pytorch", "1.0");
+    let python = owned_by(package(PackageKind::Python, "torch", "1.0"), "pytorch");
+
+    assert_eq!(found(&matches(None, vec![conda.clone()], &feed)), ["PYSEC-1 pytorch"]);
+    assert_eq!(found(&matches(None, vec![conda, python], &feed)), ["PYSEC-1 torch"]);
+}

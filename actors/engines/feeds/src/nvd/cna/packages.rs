@@ -36,7 +36,7 @@ pub(super) fn rows(products: &[Product]) -> Vec<Affected> {
 }
 
 /// Returns the ecosystem and the name of a product's package.
-fn package(product: &Product) -> Option<(&'static str, String)> {
+pub(super) fn package(product: &Product) -> Option<(&'static str, String)> {
     let (ecosystem, name) = match product.package_url.parse::<PackageUrl<'_>>() {
         Ok(purl) => {
             let (.., ecosystem) = REGISTRIES.iter().find(|(kind, ..)| *kind == purl.ty())?;
@@ -58,9 +58,9 @@ fn package(product: &Product) -> Option<(&'static str, String)> {
 /// Returns `None` if the ecosystem cannot compare the versions, because they would cause gaps.
 fn of_package((ecosystem, name): (&str, String), products: &[&Product]) -> Option<Vec<Affected>> {
     let place = ecosystem::place(ecosystem)?;
-    let spans = products.iter().map(|it| versions::spans(&it.versions, &it.default_status));
+    let spans = products.iter().map(|it| versions::spans(&it.versions, &it.default_status, None));
     let spans: Vec<Vec<Span>> = spans.collect::<Option<_>>()?;
-    let affected = versions::affected(spans.concat()).ok()?;
+    let affected = versions::affected(spans.concat(), None).ok()?;
 
     let rows = configuration::finish((name, String::new(), Vec::new()), affected);
     let scheme = ranges::scheme(&place.scope, RangeKind::Ecosystem);

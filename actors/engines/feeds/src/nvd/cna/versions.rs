@@ -5,9 +5,11 @@
 //! `unaffected` takes precedence where entries overlap, a fix covers the rest of its release
 //! branch, and every range has an upper bound.
 
+use super::notation;
 use crate::bounds::{Bounds, Versions};
 use crate::json::null_default;
 use crate::limits;
+use kedge_products::Product;
 use kedge_version::Scheme;
 use serde::Deserialize;
 use std::cmp::Ordering;
@@ -25,22 +27,22 @@ const COMMIT_TYPES: [&str; 2] = ["git", "hg"];
 const BRANCH_END: &str = "99999";
 
 /// One item of `versions`.
-#[derive(Deserialize)]
+#[derive(Clone, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Entry {
     #[serde(default, deserialize_with = "null_default")]
-    version: String,
+    pub(super) version: String,
     #[serde(default, deserialize_with = "null_default")]
     status: String,
     #[serde(default, deserialize_with = "null_default")]
     version_type: String,
-    less_than: Option<String>,
-    less_than_or_equal: Option<String>,
+    pub(super) less_than: Option<String>,
+    pub(super) less_than_or_equal: Option<String>,
     #[serde(default, deserialize_with = "null_default")]
     changes: Vec<Change>,
 }
 
-#[derive(Deserialize)]
+#[derive(Clone, Deserialize)]
 struct Change {
     at: String,
     status: String,
@@ -95,32 +97,57 @@ impl Span {
 }
 
 /// Returns the spans of one product, or `None` if an unreadable entry may exclude versions.
-pub(super) fn spans(entries: &[Entry], default_status: &str) -> Option<Vec<Span>> {
+pub(super) fn spans(
+    entries: &[Entry],
+    default_status: &str,
+    product: Option<&Product>,
+) -> Option<Vec<Span>> {
     let mut spans = Vec::new();
     for entry in entries {
+        // The vendors of cataloged products label their release numbers with any type, even `git`.
         let kind = entry.version_type.to_ascii_lowercase();
-        if COMMIT_TYPES.contains(&kind.as_str()) {
-            continue;
-        }
-        match entry.spans().filter(|_| ORDERED_TYPES.contains(&kind.as_str())) {
+        let is_commit = COMMIT_TYPES.contains(&kind.as_str());
+        let read = match product {
+            _ if is_commit && !entry.version.contains('.') => None,
+            Some(product) => entry.spans_of_product(product),
+            None => entry.spans(None).filter(|_| ORDERED_TYPES.contains(&kind.as_str())),
+        };
+
+        match read {
             Some(found) => spans.extend(found),
-            None if entry.status == AFFECTED && entry.changes.is_empty() => {}
+            None if is_commit || entry.is_affected() && entry.changes.is_empty() => {}
             None => return None,
         }
     }
+
+    // Mozilla's records list only the fixed versions, without a default.
+    let lists_only_fixes =
+        product.is_some() && default_status.is_empty() && !entries.iter().any(Entry::is_affected);
+
     // PHP's records set the default status to `affected` although they list all affected ranges.
     // The default is therefore used only if the record also states that all versions from some
     // version onward are fixed, as Linux's records do.
     let fixed = spans.iter().find(|span| !span.is_affected && matches!(span.end, Edge::Highest));
-    if let Some(fixed) = fixed.filter(|_| default_status == AFFECTED) {
+    if let Some(fixed) = fixed.filter(|_| default_status == AFFECTED || lists_only_fixes) {
         spans.push(Span { start: Edge::Lowest, end: fixed.start.clone(), is_affected: true });
     }
     Some(spans)
 }
 
 impl Entry {
+    pub(super) fn is_affected(&self) -> bool {
+        self.status == AFFECTED
+    }
+
+    fn spans_of_product(&self, product: &Product) -> Option<Vec<Span>> {
+        let entries = notation::standardize(self, product);
+        let spans: Option<Vec<_>> =
+            entries.iter().map(|entry| entry.spans(Some(product))).collect();
+        spans.map(|spans| spans.concat())
+    }
+
     /// Splits the entry at its status changes.
-    fn spans(&self) -> Option<Vec<Span>> {
+    fn spans(&self, product: Option<&Product>) -> Option<Vec<Span>> {
         let (mut start, end) = self.edges()?;
         if self.changes.len() > limits::CNA_CHANGES {
             return None;
@@ -128,6 +155,10 @@ impl Entry {
         let change = |it: &Change| Some((Edge::Before(version(&it.at)?), it.status == AFFECTED));
         let mut changes = self.changes.iter().map(change).collect::<Option<Vec<_>>>()?;
         changes.sort_by(|a, b| a.0.compare(&b.0));
+        if product.is_some() && self.is_affected() {
+            changes = with_backports(&changes, &end, product);
+        }
+
         let (mut spans, mut is_affected) = (Vec::new(), self.status == AFFECTED);
         for (at, becomes_affected) in changes.into_iter().filter(|(at, _)| at.is_below(&end)) {
             if start.is_below(&at) {
@@ -171,6 +202,33 @@ impl Entry {
     }
 }
 
+/// Limits each fix to its release line if the entry has another fix, or its end, in a later line.
+/// With fixes in 1.26.2 and 1.27.1, version 1.27.0 is affected.
+fn with_backports(
+    changes: &[(Edge, bool)],
+    end: &Edge,
+    product: Option<&Product>,
+) -> Vec<(Edge, bool)> {
+    let mut completed = Vec::new();
+    for (index, (at, becomes_affected)) in changes.iter().enumerate() {
+        completed.push((at.clone(), *becomes_affected));
+
+        let next_fix = match changes.get(index + 1) {
+            Some((next, is_affected)) => (!is_affected).then_some(next),
+            None => end.version().map(|_| end),
+        };
+        let next_line =
+            at.version().and_then(|fix| next_branch(Product::release_line(product, fix)));
+        if let Some((line, fix)) = next_line.map(Edge::Before).zip(next_fix)
+            && !becomes_affected
+            && line.is_below(fix)
+        {
+            completed.push((line, true));
+        }
+    }
+    completed
+}
+
 /// Parses one version, or GitHub's notation: `= 1.2`, `< 1.2`, `>= 1.0, <= 1.2`.
 fn comparisons(text: &str) -> Option<(Edge, Edge)> {
     if let Some(only) = version(text.strip_prefix('=').unwrap_or(text)) {
@@ -192,12 +250,12 @@ fn comparisons(text: &str) -> Option<(Edge, Edge)> {
     Some((start, end))
 }
 
-fn is_number(text: &str) -> bool {
+pub(super) fn is_number(text: &str) -> bool {
     text.bytes().all(|byte| byte.is_ascii_digit()) && text.parse::<u32>().is_ok()
 }
 
 /// Returns a release number. Commits, dates, patterns (`1.x`) and ranges (`1.0-2.0`) are rejected.
-fn version(text: &str) -> Option<String> {
+pub(super) fn version(text: &str) -> Option<String> {
     let text = text.trim();
     let text = text.strip_prefix(['v', 'V']).unwrap_or(text);
     let (core, suffix) = text.split_once('-').unwrap_or((text, ""));
@@ -221,12 +279,6 @@ fn branch_pattern(text: &str) -> Option<&str> {
     (branch.split('.').all(is_number) && version(branch).is_some()).then_some(branch)
 }
 
-/// Returns `8.2` for `8.2.35`, and `16` for `16.4`.
-fn branch_of(version: &str) -> &str {
-    let core = version.split('-').next().unwrap_or(version);
-    core.rsplit_once('.').map_or(core, |(branch, _)| branch)
-}
-
 /// Returns `8.3` for `8.2`.
 fn next_branch(branch: &str) -> Option<String> {
     let (head, last) = branch.split_at(branch.rfind('.').map_or(0, |dot| dot + 1));
@@ -236,7 +288,7 @@ fn next_branch(branch: &str) -> Option<String> {
 /// Limits the affected ranges in two ways. A range without an upper bound ends at the highest
 /// listed upper bound. Versions after a fix in the same branch are excluded from all ranges that
 /// span that branch. For example, `< 8.0.40` together with `< 8.4.3` does not include 8.0.41.
-fn limit_ranges(spans: &mut Vec<Span>) {
+fn limit_ranges(spans: &mut Vec<Span>, product: Option<&Product>) {
     let is_range = |span: &&Span| span.is_affected && !span.is_single_version();
     let ends = spans.iter().filter(is_range).map(|span| span.end.clone());
     let ends: Vec<Edge> = ends.filter(|end| end.version().is_some()).collect();
@@ -245,11 +297,12 @@ fn limit_ranges(spans: &mut Vec<Span>) {
         span.end = highest.clone();
     }
     let fixed_branch = |end: &Edge| {
-        let branch = branch_of(end.version()?);
+        let branch = Product::release_line(product, end.version()?);
         let crosses = |span: &Span| {
             span.start.is_below(end)
                 && end.is_below(&span.end)
-                && span.end.version().map(branch_of) != Some(branch)
+                && span.end.version().map(|last| Product::release_line(product, last))
+                    != Some(branch)
         };
         let next = next_branch(branch).map_or(Edge::Highest, Edge::Before);
         let is_crossed = spans.iter().filter(is_range).any(crosses);
@@ -260,11 +313,14 @@ fn limit_ranges(spans: &mut Vec<Span>) {
 }
 
 /// Returns the versions that are in an affected span and not in any unaffected span.
-pub(super) fn affected(mut spans: Vec<Span>) -> Result<Versions, String> {
+pub(super) fn affected(
+    mut spans: Vec<Span>,
+    product: Option<&Product>,
+) -> Result<Versions, String> {
     if spans.len() > limits::CNA_VERSIONS {
         return Err(format!("too many version entries (limit: {})", limits::CNA_VERSIONS));
     }
-    limit_ranges(&mut spans);
+    limit_ranges(&mut spans, product);
     let mut edges: Vec<&Edge> = spans.iter().flat_map(|span| [&span.start, &span.end]).collect();
     edges.sort_by(|a, b| a.compare(b));
     edges.dedup_by(|a, b| a.compare(b).is_eq());

@@ -1,0 +1,188 @@
+//! The vendor's record, NVD's analysis and an override together determine a product's findings.
+
+use super::{CVE, Document, dataset, encode, findings, osv_archive, osv_record, package};
+use crate::support::zip;
+use kedge_artifact::package::{Package, PackageDetails, PackageKind};
+use serde_json::{Value, json};
+
+const ADDITION: &str = "Added CPE configurations because not yet analyzed by NVD.";
+
+pub(super) fn nvd_record(mut cve: Value) -> Document {
+    cve["id"] = json!(CVE);
+    cve["sourceIdentifier"] = json!("cna");
+    ("nvd", "rest/json/cves/2.0", encode(&json!({"vulnerabilities": [{"cve": cve}]})))
+}
+
+/// Returns configurations. `product` may end with ` TARGET_SOFTWARE`, and an empty start is open.
+pub(super) fn analysis(product: &str, ranges: &[(&str, &str)]) -> Value {
+    let (product, target) = product.split_once(' ').unwrap_or((product, "*"));
+    let name = |(start, fixed): &(&str, &str)| {
+        json!({
+            "vulnerable": true,
+            "criteria": format!("cpe:2.3:a:{product}:*:*:*:*:*:{target}:*:*"),
+            "versionStartIncluding": (!start.is_empty()).then_some(start),
+            "versionEndExcluding": fixed,
+        })
+    };
+    json!([{"nodes": [{"cpeMatch": ranges.iter().map(name).collect::<Value>()}]}])
+}
+
+fn vendor(vendor: &str, product: &str, ranges: &[(&str, &str)]) -> Value {
+    let entry = |(start, fixed): &(&str, &str)| json!({"version": start, "lessThan": fixed, "status": "affected"});
+    let versions: Value = ranges.iter().map(entry).collect();
+    json!([{"source": "cna", "affectedData": [{"vendor": vendor, "product": product, "versions": versions}]}])
+}
+
+fn nginx_record(ranges: &[(&str, &str)], configurations: &Value) -> Document {
+    nvd_record(
+        json!({"affected": vendor("F5", "NGINX Open Source", ranges), "configurations": configurations}),
+    )
+}
+
+fn nvd_override(reason: &str, configurations: &Value) -> Document {
+    let record = json!({"_annotation": {"cve_id": CVE, "reason": reason}, "cve": {"configurations": configurations}});
+    ("nvd-overrides", "archive/refs/heads/main.tar.gz", zip(&[("a.json", &encode(&record))]))
+}
+
+/// Returns those of the space-separated versions that have a finding.
+fn reported(documents: &[Document], product: &str, versions: &str) -> String {
+    let data = dataset(documents);
+    let has_finding = |version: &&str| {
+        let cpes = vec![format!("cpe:2.3:a:{product}:{version}:*:*:*:*:*:*:*")];
+        let details = PackageDetails::Program { evidence: String::new(), cpes };
+        !findings(
+            &data,
+            "",
+            Package { details, ..package(PackageKind::Binary, "program", version) },
+        )
+        .is_empty()
+    };
+    versions.split(' ').filter(has_finding).collect::<Vec<_>>().join(" ")
+}
+
+#[test]
+fn a_source_that_omits_a_product_or_a_release_line_removes_nothing() {
+    let lines = [("1.26.0", "1.26.3"), ("1.28.0", "1.28.2"), ("1.29.0", "1.29.5")];
+
+    for later in [
+        analysis("f5:other", &lines),
+        analysis("f5:nginx lua", &lines),
+        analysis("f5:nginx_open_source", &lines[1..2]),
+    ] {
+        let analyzed = vec![nginx_record(&lines, &later)];
+        let overridden = vec![nginx_record(&lines, &Value::Null), nvd_override(ADDITION, &later)];
+
+        for documents in [analyzed, overridden] {
+            assert_eq!(
+                reported(&documents, "f5:nginx", "1.26.2 1.28.1 1.28.2 1.29.4"),
+                "1.26.2 1.28.1 1.29.4",
+                "{later}"
+            );
+        }
+    }
+}
+
+#[test]
+fn a_later_source_can_state_a_backport() {
+    let later = analysis("nginx:nginx", &[("", "1.28.2")]);
+    let documents = [nginx_record(&[("0", "1.29.5")], &later)];
+
+    assert_eq!(reported(&documents, "f5:nginx", "1.28.1 1.28.2 1.28.3 1.29.4"), "1.28.1 1.29.4");
+}
+
+#[test]
+fn a_later_source_can_limit_the_operating_system() {
+    let ranges = [("1.0", "2.0")];
+    let documents = [nginx_record(&ranges, &analysis("f5:nginx windows", &ranges))];
+
+    assert_eq!(reported(&documents, "f5:nginx", "1.5"), "");
+}
+
+#[test]
+fn only_an_override_can_add_the_start_of_a_range() {
+    let later = analysis("f5:nginx", &[("1.28.0", "1.28.2")]);
+    let documents = [nginx_record(&[("0", "1.28.2")], &later), nvd_override(ADDITION, &later)];
+
+    assert_eq!(reported(&documents[..1], "f5:nginx", "1.20.0"), "1.20.0");
+    assert_eq!(reported(&documents, "f5:nginx", "1.20.0"), "");
+}
+
+#[test]
+fn a_fix_overrules_an_override_only_if_the_vendor_and_nvd_agree() {
+    let lines = [("1.3.0", "1.28.2"), ("1.29.0", "1.29.5")];
+    let outdated = nvd_override(ADDITION, &analysis("f5:nginx", &[("1.3.0", "1.29.5")]));
+    let agreed =
+        [nginx_record(&lines, &analysis("f5:nginx_open_source", &lines)), outdated.clone()];
+    let vendor_alone = [nginx_record(&lines, &Value::Null), outdated];
+
+    assert_eq!(reported(&agreed, "f5:nginx", "1.28.1 1.28.2 1.29.4"), "1.28.1 1.29.4");
+    assert_eq!(reported(&vendor_alone, "f5:nginx", "1.28.2"), "1.28.2");
+}
+
+#[test]
+fn an_override_can_retract_a_product() {
+    let ranges = [("1.0", "2.0")];
+
+    for retraction in [
+        nvd_override("Fix incorrect CPE", &analysis("f5:other", &ranges)),
+        nvd_override(ADDITION, &analysis("null:null", &ranges)),
+        nvd_override(ADDITION, &json!([])),
+    ] {
+        assert_eq!(
+            reported(&[nginx_record(&ranges, &Value::Null), retraction], "f5:nginx", "1.5"),
+            ""
+        );
+    }
+}
+
+#[test]
+fn oracles_record_applies_to_openjdk_unless_an_override_excludes_it() {
+    let ranges = [("21", "21.0.9")];
+    let documents = [
+        nvd_record(json!({"affected": vendor("Oracle Corporation", "Oracle Java SE", &ranges)})),
+        nvd_override(ADDITION, &analysis("oracle:jdk", &ranges)),
+    ];
+
+    assert_eq!(reported(&documents[..1], "oracle:openjdk", "21.0.5 21.0.9"), "21.0.5");
+    assert_eq!(reported(&documents, "oracle:openjdk", "21.0.5"), "");
+    assert_eq!(reported(&documents, "oracle:jre", "21.0.5"), "21.0.5");
+}
+
+#[test]
+fn a_target_language_applies_only_to_a_product_in_that_language() {
+    for (product, language, expected) in
+        [("deno:deno", "rust", "1.0"), ("redis:redis", "python", "")]
+    {
+        let configurations = analysis(&format!("{product} {language}"), &[("", "2.0")]);
+
+        assert_eq!(
+            reported(&[nvd_record(json!({"configurations": configurations}))], product, "1.0"),
+            expected
+        );
+    }
+}
+
+#[test]
+fn the_record_of_a_java_product_applies_until_github_has_an_advisory() {
+    let finding_count = |archive: &str, reviewed_cve: &str| {
+        let affected =
+            vendor("Apache Software Foundation", "Apache Tomcat", &[("9.0.0.M1", "9.0.118")]);
+        let mut reviewed = osv_record(
+            "GHSA-2030-aaaa-bbbb",
+            "Maven",
+            "org.apache.tomcat:tomcat-coyote",
+            "9.0.118",
+        );
+        reviewed["aliases"] = json!([reviewed_cve]);
+
+        let data = dataset(&[
+            ("osv", "Maven/all.zip", osv_archive(&[reviewed])),
+            nvd_record(json!({"affected": affected})),
+        ]);
+        findings(&data, "", package(PackageKind::Java, archive, "9.0.90")).len()
+    };
+
+    assert_eq!(finding_count("org.apache.tomcat:tomcat-catalina", "CVE-2030-9999"), 1);
+    assert_eq!(finding_count("org.apache.tomcat:tomcat-catalina", CVE), 0);
+    assert_eq!(finding_count("org.example:tomcat", "CVE-2030-9999"), 0);
+}

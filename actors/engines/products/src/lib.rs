@@ -1,0 +1,13 @@
+//! The product catalog. A *product* is software that advisories name by vendor and product, and not
+//! as a package of one ecosystem.
+//!
+//! `data/products.toml` has one entry for each product, which catalogers, feed parsers and the
+//! matcher all read. `product` describes an entry, `catalog` finds entries by their names, and
+//! `spelling` compares the names in CVE records. The crate does no I/O.
+
+mod catalog;
+mod product;
+mod spelling;
+
+pub use catalog::{Catalog, SOURCE, catalog};
+pub use product::{Product, VersionOrder};
