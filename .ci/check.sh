@@ -98,6 +98,7 @@ check_packages() { .ci/packages.sh; }
 
 check_python() {
   python3 -B benchmarks/results_page_test.py
+  python3 -B benchmarks/census_test.py
   .ci/python.sh
 }
 
