@@ -75,10 +75,11 @@ def print_figures(cases: list[Case], builds: list[Results], data: Path) -> None:
         "For tuning": [case for case in cases if case.part == "tuning"],
         "Kept aside": [case for case in cases if case.part == "aside"],
         f"Published since {RECENT_YEAR}": [case for case in cases if case.record["published"] >= RECENT_YEAR],
+        "The vendor's record names the product": [case for case in cases if case.is_named],
         "NVD's analysis is in the data": [case for case in cases if case.record.get("configurations")],
         "An override exists": [case for case in cases if override_path(data, case.cve).exists()],
-        "Programs": [case for case in cases if not case.product.purl],
-        "JARs and Go modules": [case for case in cases if case.product.purl],
+        "Programs": [case for case in cases if case.product.cpes],
+        "JARs": [case for case in cases if not case.product.cpes],
     }
     print("Each cell has the percentage of records found / the percentage of fixed releases reported.")
     print("The baseline is before the arrow.\n" if len(builds) > 1 else "")
@@ -127,8 +128,8 @@ def print_kev(catalog: Path) -> None:
     name_only = [name for name, cpe in kev["programs"].items() if cpe in cataloged - detected]
     package_count = sum(map(len, kev["packages"].values()))
     print(f"- KEV has {package_count + len(kev['programs'])} products that run in Linux containers. ", end="")
-    print(f"{package_count} are packages of a language ecosystem.")
-    print(f"- In the catalog without a classifier or JAR ({len(name_only)}): {', '.join(name_only) or 'none'}.")
+    print(f"{package_count} are packages of a language ecosystem, or have their own cataloger.")
+    print(f"- Recognized only by a package record ({len(name_only)}): {', '.join(name_only) or 'none'}.")
     print(f"- Not recognized ({len(missing)}): {', '.join(missing) or 'none'}.")
 
 

@@ -17,7 +17,9 @@ SEED = "census-1"
 # The earlier affected release is at most this many releases before the last one. Vendors rarely check older releases.
 EARLIER_DISTANCE = 2
 RELEASE = re.compile(r"[\d.]+([a-z]|\+\d+|\.v\d{8})?|8u\d+-b\d+")
-OTHER_SYSTEM = re.compile(r"\b(on|for|only affect\w+) (Windows|Android|iOS|Mac|macOS|Chrome ?OS|Lacros)\b", re.IGNORECASE)
+OTHER_SYSTEM = re.compile(
+    r"\b([Oo]n|for|in|of|is|a|the|only affect\w+) (Windows|Android|iOS|Mac|macOS|Mac ?OS|Chrome ?OS|Lacros)\b(?! <)"
+)
 
 
 @dataclass
@@ -54,6 +56,10 @@ class Case:
         return str(self.record["id"])
 
     @property
+    def is_named(self) -> bool:
+        return any(re.fullmatch(self.product.title, title, re.IGNORECASE) for title in product_titles(self.record))
+
+    @property
     def part(self) -> str:
         digest = hashlib.sha256(f"{SEED}:{self.cve}".encode()).hexdigest()
         return "aside" if int(digest, 16) % 3 == 0 else "tuning"
@@ -74,6 +80,10 @@ def vendor_entries(record: Json) -> list[Json]:
 def names_vendor(record: Json) -> bool:
     """Records of MITRE and of distributions name the upstream product only in the description."""
     return any(entry.get("vendor", "n/a") not in ("n/a", "Red Hat", "Fedora") for entry in vendor_entries(record))
+
+
+def product_titles(record: Json) -> set[str]:
+    return {entry.get("product") or entry.get("packageName") or "" for entry in vendor_entries(record)}
 
 
 def read_releases(product: Product, data: Path, spans: list[Span]) -> dict[str, str]:
@@ -157,8 +167,8 @@ def read_cases(data: Path) -> list[Case]:
 
     by_title = defaultdict(set)
     for cve, record in records.items():
-        for entry in vendor_entries(record):
-            by_title[entry.get("product") or entry.get("packageName") or ""].add(cve)
+        for title in product_titles(record):
+            by_title[title].add(cve)
 
     cases = []
     for name, fields in tomllib.loads(Path(__file__).with_name("census_products.toml").read_text()).items():

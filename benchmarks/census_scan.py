@@ -7,7 +7,6 @@ import subprocess
 import tarfile
 import time
 from collections import Counter, defaultdict
-from collections.abc import Iterable
 from pathlib import Path
 from urllib.parse import quote
 
@@ -55,30 +54,30 @@ def write_mirror(directory: Path, mirror: str, cases: list[Case], data: Path) ->
                 archive.add(path, f"nvd-data-overrides-main/data/{path.parent.name}/{path.name}")
 
 
-def program(name: str, version: str, cpes: Iterable[str], cpe_version: str, namespace: str = "") -> Json:
-    escaped = [re.sub(r"([/!])", r"\\\1", cpe) for cpe in cpes]
+def program(product: Product, version: str) -> Json:
+    """Returns a release in Syft's format, as a classifier or the JVM cataloger lists it."""
+    if product.name == "imagemagick":
+        # Alpine writes 7.1.1-36 as 7.1.1.36.
+        version = "-".join(version.rsplit(".", 1))
+
+    namespace = "oracle/" if product.name == "openjdk" else ""
+    cpe_version = version.partition("+")[0] + ":*"
+    if update := re.match(r"8u(\d+)", version):
+        cpe_version = f"1.8.0:update{update[1]}"
+        version = version.replace("8u", "1.8.0_")
+
+    escaped = [re.sub(r"([/!])", r"\\\1", cpe) for cpe in product.cpes]
     return {
         "type": "binary",
-        "name": name,
+        "name": product.name,
         "version": version,
-        "purl": f"pkg:generic/{namespace}{name}@{quote(version)}",
+        "purl": f"pkg:generic/{namespace}{product.name}@{quote(version)}",
         "cpes": [{"cpe": f"cpe:2.3:a:{cpe}:{cpe_version}:*:*:*:*:*:*", "source": "declared"} for cpe in escaped],
     }
 
 
-def package(product: Product, version: str) -> Json:
-    """Returns a release in Syft's format, as kedge's catalogers list it."""
-    if product.name == "openjdk":
-        update = re.match(r"8u(\d+)", version)
-        cpe_version = f"1.8.0:update{update[1]}" if update else version.partition("+")[0] + ":*"
-        return program(product.name, version.replace("8u", "1.8.0_"), product.cpes, cpe_version, "oracle/")
-
-    if product.name == "imagemagick":
-        # Alpine writes 7.1.1-36 as 7.1.1.36.
-        version = "-".join(version.rsplit(".", 1))
-    if not product.purl:
-        return program(product.name, version, product.cpes, f"{version}:*")
-
+def main_package(product: Product, version: str) -> Json:
+    """Returns the main JAR or Go module of a release in Syft's format."""
     purl = product.purl.format(major=version.partition(".")[0])
     kind, _, name = purl.partition("/")
     if kind == "pkg:maven":
@@ -95,13 +94,20 @@ def package(product: Product, version: str) -> Json:
 
 def write_sbom(path: Path, cases: list[Case]) -> dict[str, tuple[str, str]]:
     """Returns the product and release for the path of each package."""
-    packages = {
-        (case.product.name, version): package(case.product, version)
+    products = {case.product.name: case.product for case in cases}
+    releases = {
+        f"/opt/{case.product.name}-{version}": (case.product.name, version)
         for case in cases
         for version in sorted(case.affected | case.fixed)
     }
-    releases = {f"/opt/{name}-{version}/{name}": (name, version) for name, version in packages}
-    artifacts = [packages[release] | {"id": file, "locations": [{"path": file}]} for file, release in releases.items()]
+
+    artifacts = []
+    for file, (name, version) in releases.items():
+        location = {"locations": [{"path": file}]}
+        if products[name].cpes:
+            artifacts.append(program(products[name], version) | location | {"id": f"program:{file}"})
+        if products[name].purl:
+            artifacts.append(main_package(products[name], version) | location | {"id": f"package:{file}"})
 
     document = {
         "artifacts": artifacts,

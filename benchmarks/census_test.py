@@ -9,7 +9,7 @@ from pathlib import Path
 
 import census
 from census_cases import Case, Json, Product, build_case
-from census_scan import before_analysis, package
+from census_scan import before_analysis, program
 from census_sources import Span, read_jenkins, read_oracle_java, read_text
 
 PRODUCT = Product("server", "Server", ["text"], ["example:server"])
@@ -71,7 +71,7 @@ class Scans(unittest.TestCase):
         self.assertEqual(vendor["affected"], [{"source": "cna"}])
 
     def test_java_8_has_the_form_of_a_release_file(self) -> None:
-        runtime = package(Product("openjdk", "", [], ["oracle:openjdk"]), "8u412-b08")
+        runtime = program(Product("openjdk", "", [], ["oracle:openjdk"]), "8u412-b08")
         self.assertEqual(runtime["version"], "1.8.0_412-b08")
         self.assertEqual(runtime["cpes"][0]["cpe"], "cpe:2.3:a:oracle:openjdk:1.8.0:update412:*:*:*:*:*:*")
 
