@@ -96,6 +96,12 @@ fn is_overruled(hit: &Hit<'_>, author: Author, statements: &[Statement<'_>]) -> 
     let ranges = |author| from(author).filter(|it| it.applies).flat_map(|it| &it.row.ranges);
     let reports = |author| from(author).any(|statement| statement.is_hit);
 
+    // One source may list a long-term release line separately, as NVD does for Firefox ESR.
+    if ranges(author).any(|range| installed.follows_in_line(range) && installed.is_split_by(range))
+    {
+        return true;
+    }
+
     // An override is rarely revised when a fix is backported later.
     if author == Author::Override {
         return [Author::Vendor, Author::Nvd].into_iter().all(|earlier| {
@@ -152,20 +158,20 @@ impl<'a> InstalledVersion<'a> {
     /// Returns true if `other` ends earlier in the version's release line, or has a fix in the middle
     /// of a range that is not specific to that line.
     fn is_fixed_by(&self, other: &Range) -> bool {
-        let splits = |range: &Range| {
-            let starts_earlier =
-                |fixed| range.introduced.as_ref().is_none_or(|start| self.is_below(start, fixed));
-            other.fixed.as_deref().is_some_and(starts_earlier) && !self.shares_line_with_end(range)
-        };
-
         // "Up to 1.2" often names only the version that was tested, so it does not overrule a fix.
         let is_precise = other.fixed.is_some()
             || self
                 .range
                 .is_none_or(|range| range.fixed.is_none() || !self.shares_line_with_end(range));
 
-        is_precise && self.follows_in_line(other)
-            || self.follows(other) && self.range.is_some_and(splits)
+        is_precise && self.follows_in_line(other) || self.follows(other) && self.is_split_by(other)
+    }
+
+    fn is_split_by(&self, other: &Range) -> bool {
+        let Some((range, fixed)) = self.range.zip(other.fixed.as_deref()) else { return false };
+
+        range.introduced.as_ref().is_none_or(|start| self.is_below(start, fixed))
+            && !self.shares_line_with_end(range)
     }
 
     fn follows_in_line(&self, range: &Range) -> bool {

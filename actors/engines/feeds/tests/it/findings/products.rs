@@ -186,3 +186,12 @@ fn the_record_of_a_java_product_applies_until_github_has_an_advisory() {
     assert_eq!(finding_count("org.apache.tomcat:tomcat-catalina", CVE), 0);
     assert_eq!(finding_count("org.example:tomcat", "CVE-2030-9999"), 0);
 }
+
+#[test]
+fn the_fix_of_a_long_term_line_counts_within_the_range_of_the_main_line() {
+    let main = analysis("mozilla:firefox", &[("", "127.0")]);
+    let long_term = analysis("mozilla:firefox_esr", &[("", "115.12")]);
+    let documents = [nvd_record(json!({"configurations": [main[0], long_term[0]]}))];
+
+    assert_eq!(reported(&documents, "mozilla:firefox", "115.11 115.12 126.0"), "115.11 126.0");
+}
