@@ -40,6 +40,9 @@ pub(crate) fn coverage_key(data: &Dataset) -> u64 {
     let mut text = format!("{:?} {:?}", data.enrichment(), data.manifest().missing);
     for scope in coverage.keys() {
         let _ = write!(text, "\n{}", scope.label());
+        if data.is_retired(scope) {
+            text.push_str(" retired");
+        }
     }
 
     // The matcher compares the end of a release with the fetch times, and not with the clock.

@@ -174,8 +174,14 @@ impl Product {
             return catalog().by_archive(&package);
         }
 
+        let repository = self.name.strip_prefix("https://github.com/");
+        if let Some((owner, name)) = repository.and_then(|path| path.split_once('/')) {
+            return catalog().by_spelling(owner, name);
+        }
+
         // CNAs that serve many projects give no vendor. The name alone is too weak to add to an analysis.
         let name = if self.name.is_empty() { &self.package_name } else { &self.name };
+        let name = without_release(name);
         let uses_name_alone = matches!(&*self.vendor, "" | "n/a") && !record.is_analyzed;
 
         catalog()
@@ -248,6 +254,12 @@ impl Product {
 fn is_looked_up(name: &str) -> bool {
     catalog().by_cpe(name).is_some()
         || name.split_once(':').is_some_and(|(vendor, product)| vendor == product)
+}
+
+/// Returns `HAProxy` for `HAProxy 2.8`.
+fn without_release(name: &str) -> &str {
+    let parts = name.rsplit_once(' ').filter(|(_, last)| versions::version(last).is_some());
+    parts.map_or(name, |(product, _)| product)
 }
 
 /// Spells a name as the CPE dictionary does: in lower case, with underscores for spaces.

@@ -144,6 +144,9 @@ fn products_are_named_by_cpes_then_by_vendor_and_product() {
         &["python:python"],
     );
     check(json!({"vendor": "a", "product": "b", "platforms": ["x86", "64 bit"]}), &["a:b"]);
+    check(json!({"vendor": "HAProxy Project", "product": "HAProxy 2.8"}), &["haproxy:haproxy"]);
+    check(json!({"vendor": "ISC", "product": "BIND 9"}), &["isc:bind"]);
+    check(json!({"vendor": "n/a", "product": "https://github.com/curl/curl"}), &["haxx:curl"]);
     check(json!({"packageName": "samba"}), &["samba:samba"]);
     check(
         json!({"packageName": "shop-forms", "collectionURL": "https://wordpress.example/plugins"}),

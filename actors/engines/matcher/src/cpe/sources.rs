@@ -96,19 +96,22 @@ fn is_overruled(hit: &Hit<'_>, author: Author, statements: &[Statement<'_>]) -> 
     let ranges = |author| from(author).filter(|it| it.applies).flat_map(|it| &it.row.ranges);
     let reports = |author| from(author).any(|statement| statement.is_hit);
 
-    // One source may list a long-term release line separately, as NVD does for Firefox ESR.
-    if ranges(author).any(|range| installed.follows_in_line(range) && installed.is_split_by(range))
-    {
+    // A backport may be listed apart from the range that spans its line, as for Firefox ESR.
+    let vendor_ranges = ranges(Author::Vendor).filter(|_| author == Author::Nvd);
+    let is_backport = |range| installed.follows_in_line(range) && installed.is_split_by(range);
+    if ranges(author).chain(vendor_ranges).any(is_backport) {
         return true;
     }
 
-    // An override is rarely revised when a fix is backported later.
-    if author == Author::Override {
-        return [Author::Vendor, Author::Nvd].into_iter().all(|earlier| {
-            !reports(earlier)
-                && ranges(earlier)
-                    .any(|range| range.fixed.is_some() && installed.follows_in_line(range))
-        });
+    // The vendor and a second source outweigh the third.
+    let vendor_excludes = !reports(Author::Vendor)
+        && ranges(Author::Vendor).any(|range| installed.follows_in_line(range));
+    let has_fix = |author| {
+        !reports(author)
+            && ranges(author).any(|range| range.fixed.is_some() && installed.follows_in_line(range))
+    };
+    if vendor_excludes && (has_fix(Author::Nvd) || has_fix(Author::Override)) {
+        return true;
     }
 
     let mut later_authors =
@@ -155,18 +158,20 @@ impl<'a> InstalledVersion<'a> {
         Self { lookup: hit.lookup, product: catalog().by_cpe(&hit.lookup.name), range }
     }
 
-    /// Returns true if `other` ends earlier in the version's release line, or has a fix in the middle
-    /// of a range that is not specific to that line.
+    /// Returns true if a later source's range shows that the version is fixed.
     fn is_fixed_by(&self, other: &Range) -> bool {
-        // "Up to 1.2" often names only the version that was tested, so it does not overrule a fix.
-        let is_precise = other.fixed.is_some()
-            || self
-                .range
-                .is_none_or(|range| range.fixed.is_none() || !self.shares_line_with_end(range));
+        // Two different ends in one line are often a typing error, so the higher one applies. Only
+        // "up to and including the fix" is corrected.
+        if let Some(range) = self.range.filter(|range| self.shares_line_with_end(range)) {
+            return other.fixed.is_some()
+                && other.fixed == range.last_affected
+                && self.follows(other);
+        }
 
-        is_precise && self.follows_in_line(other) || self.follows(other) && self.is_split_by(other)
+        self.follows_in_line(other) || self.follows(other) && self.is_split_by(other)
     }
 
+    /// Returns true if `other` has a fix inside a range that is not specific to the version's line.
     fn is_split_by(&self, other: &Range) -> bool {
         let Some((range, fixed)) = self.range.zip(other.fixed.as_deref()) else { return false };
 

@@ -195,3 +195,12 @@ fn the_fix_of_a_long_term_line_counts_within_the_range_of_the_main_line() {
 
     assert_eq!(reported(&documents, "mozilla:firefox", "115.11 115.12 126.0"), "115.11 126.0");
 }
+
+#[test]
+fn a_lower_fix_in_the_same_line_does_not_hide_the_vendors_range() {
+    let mistyped = analysis("f5:nginx", &[("1.28.0", "1.28.1")]);
+    let documents =
+        [nginx_record(&[("1.28.0", "1.28.11")], &mistyped), nvd_override(ADDITION, &mistyped)];
+
+    assert_eq!(reported(&documents, "f5:nginx", "1.28.10 1.28.11"), "1.28.10");
+}
