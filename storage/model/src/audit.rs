@@ -1,6 +1,8 @@
 //! The audit log of changes and rejected requests. Each record contains the hash of the previous
 //! record, so modifications and omissions are detectable.
 
+pub mod class;
+
 use crate::command::entities::Rules;
 use crate::command::{Command, Needs};
 use crate::limits::{

@@ -1,6 +1,8 @@
 //! Consistency checks for the route table.
 
 use super::*;
+use kedge_model::audit::class::AuditClass;
+use kedge_model::cluster::LEVEL;
 use std::collections::BTreeSet;
 
 #[test]
@@ -208,4 +210,12 @@ fn tail_parameters_become_router_tails() {
         by_operation("get_account_user").unwrap().path_params().collect::<Vec<_>>(),
         ["account_name", "username"]
     );
+}
+
+#[test]
+fn every_audited_operation_has_a_retention_class() {
+    let audited = all().filter(|route| route.is_audited).map(|route| route.operation_id);
+    let missing: Vec<_> = audited.filter(|id| AuditClass::of(id, LEVEL).is_none()).collect();
+
+    assert!(missing.is_empty(), "add to storage/model/src/audit/classes.txt: {missing:?}");
 }

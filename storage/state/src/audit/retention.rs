@@ -7,6 +7,7 @@
 use super::{RecordDraft, append, newest};
 use crate::apply::{Result, Work, reject};
 use crate::row::{self, StateError, at};
+use kedge_model::audit::class::AuditClass;
 use kedge_model::audit::{AuditRecord, Origin, RETENTION_SINCE, Retention, RetentionUpdate};
 use kedge_model::limits::{
     AUDIT_KEPT_MAX, AUDIT_RETENTION_MAX, EVENT_RETENTION_MAX, PAGE_ROWS_MAX, RETENTION_MIN,
@@ -27,9 +28,8 @@ const DROP_ROUTINE: &str = "drop_audit_records";
 /// Operation of the record that reports dropped access changes.
 const DROP_ACCESS: &str = "drop_access_changes";
 
-/// Successful requests at or below these paths are access changes. Classifying by path also works
-/// for records that older versions wrote. This list determines which records the nodes delete, so
-/// changing it requires a new cluster version.
+/// Classifies the operations that have no [`AuditClass`], which is all of them before cluster
+/// version 21. Requests at or below these paths are access changes. Never change this list.
 const ACCESS_PATHS: [&str; 21] = [
     "/kedge/v1/admission",
     "/kedge/v1/api-keys",
@@ -54,13 +54,17 @@ const ACCESS_PATHS: [&str; 21] = [
     "/v2/user",
 ];
 
-fn is_access_change(record: &AuditRecord) -> bool {
+fn is_access_change(record: &AuditRecord, level: u32) -> bool {
     let is_below = |prefix: &&str| {
         let rest = record.origin.path.strip_prefix(*prefix);
         rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
     };
-    record.origin.operation == DROP_ACCESS
-        || (record.outcome == "done" && ACCESS_PATHS.iter().any(is_below))
+    let changes_access = match AuditClass::of(&record.origin.operation, level) {
+        Some(class) => class == AuditClass::AccessChange,
+        None => ACCESS_PATHS.iter().any(is_below),
+    };
+
+    record.origin.operation == DROP_ACCESS || (record.outcome == "done" && changes_access)
 }
 
 fn key() -> Key {
@@ -146,7 +150,8 @@ fn drop_routine(work: &mut Work<'_, '_>, newest: u64, limit: u64) -> Result<u64>
     let aged = super::after(&work.txn, through, count)?;
     let Some(last) = aged.last() else { return Ok(0) };
     row::set_counter(&mut work.txn, at::system_counter(AGED_THROUGH), last.number)?;
-    let (kept, routine): (Vec<_>, Vec<_>) = aged.into_iter().partition(is_access_change);
+    let (kept, routine): (Vec<_>, Vec<_>) =
+        aged.into_iter().partition(|record| is_access_change(record, work.level));
     let access_count = row::counter(&work.txn, at::system_counter(ACCESS_COUNT))?;
     let access_count = access_count + kept.len() as u64;
     row::set_counter(&mut work.txn, at::system_counter(ACCESS_COUNT), access_count)?;

@@ -63,12 +63,16 @@ fn prune(world: &mut World) {
 
 /// Appends records of successful requests to `path`.
 fn requests(world: &mut World, path: &str, count: usize) {
+    append(world, origin(path), "done", count);
+}
+
+fn append(world: &mut World, origin: Origin, outcome: &str, count: usize) {
     let attempt = Attempt {
         at: Timestamp(1),
         user: "ann".into(),
         account: "acme".into(),
-        origin: origin(path),
-        outcome: "done".into(),
+        origin,
+        outcome: outcome.into(),
     };
     for chunk in vec![(attempt, String::new()); count].chunks(ATTEMPTS_MAX) {
         world.ok(node(), entity(Change::Audit(audit::Change::Record(chunk.to_vec()))));
@@ -95,6 +99,32 @@ fn routine_records_do_not_push_out_role_and_key_changes() {
     assert!(notice.subject.starts_with("498 records from 2 "), "{}", notice.subject);
     prune(&mut world);
     assert_eq!(records(&world), all, "the notice itself causes no further drop");
+}
+
+#[test]
+fn from_version_21_the_operation_classifies_old_and_new_records() {
+    let retained = |level: u32| {
+        let mut world = small();
+        for (operation, path, outcome) in [
+            ("create_user_with_role", "/kedge/v1/accounts/acme/users", "done"),
+            ("revoke_default_role", "/kedge/v1/accounts/acme/users", "done"),
+            ("grant_team_role", "/kedge/v1/teams/web/members", "done"),
+            ("grant_team_role", "/kedge/v1/teams/web/members", "forbidden"),
+            ("add_image", "/v2/images", "done"),
+            ("grant_role", "/kedge/v1/role-members", "done"),
+        ] {
+            append(&mut world, Origin { operation: operation.into(), ..origin(path) }, outcome, 1);
+        }
+
+        (11..=level).for_each(|level| world.raise_to(level));
+        requests(&mut world, "/v2/images", 1_500);
+        prune(&mut world);
+
+        records(&world).iter().map(|it| it.number).filter(|number| *number <= 6).collect::<Vec<_>>()
+    };
+
+    assert_eq!(retained(20), [6]);
+    assert_eq!(retained(21), [1, 2, 3, 6]);
 }
 
 #[test]
