@@ -31,8 +31,15 @@ fn hostile() -> ImageBuilder {
         .step(MARKUP)
 }
 
-async fn node_with_image() -> (TestNode, FakeRegistry, String) {
+/// Starts a node with two accounts, so that the administrator's pages have the account menu.
+async fn start_node() -> TestNode {
     let node = TestNode::start().await;
+    node.admin.post("/v2/accounts", &json!({"name": "second"})).await.ok();
+    node
+}
+
+async fn node_with_image() -> (TestNode, FakeRegistry, String) {
+    let node = start_node().await;
     let registry = FakeRegistry::open().await;
     let host = json!({"registry": registry.host(), "registry_user": MARKUP, "registry_pass": "p"});
     node.admin.post("/v2/registries?validate=false", &host).await;
@@ -113,7 +120,7 @@ async fn every_link_leads_to_a_page_and_text_stays_text() {
 
 #[tokio::test]
 async fn a_package_page_shows_its_dependents() {
-    let node = TestNode::start().await;
+    let node = start_node().await;
     let registry = FakeRegistry::open().await;
     let host = json!({"registry": registry.host(), "registry_user": "u", "registry_pass": "p"});
     node.admin.post("/v2/registries?validate=false", &host).await;
@@ -142,7 +149,7 @@ async fn a_package_page_shows_its_dependents() {
 
 #[tokio::test]
 async fn the_api_browser_tries_an_operation() {
-    let node = TestNode::start().await;
+    let node = start_node().await;
     let create = "/console/api?operation=create_account";
     let fields = [("action", "try"), ("body", r#"{"name": "team"}"#)];
     let foreign = node.admin.sending("origin", "http://elsewhere.example");
@@ -167,7 +174,7 @@ async fn the_api_browser_tries_an_operation() {
 
 #[tokio::test]
 async fn forms_do_what_the_api_does() {
-    let node = TestNode::start().await;
+    let node = start_node().await;
     let registry = FakeRegistry::open().await;
     let reference = registry.push("team/app", "2", &debian_layers().build());
     let host = registry.host();
@@ -198,7 +205,7 @@ async fn forms_do_what_the_api_does() {
 
 #[tokio::test]
 async fn a_new_user_is_read_only_unless_another_role_is_chosen() {
-    let node = TestNode::start().await;
+    let node = start_node().await;
     let page = node.admin.get("/console/access").await.text;
     assert!(page.contains("<option value=\"read-only\" selected>"), "{page}");
     for (name, role, tag, status) in [
@@ -236,7 +243,7 @@ async fn a_new_user_is_read_only_unless_another_role_is_chosen() {
 
 #[tokio::test]
 async fn the_own_password_cannot_be_changed_to_a_weak_one() {
-    let node = TestNode::start().await;
+    let node = start_node().await;
     let change = async |password: &str| {
         let fields = [("action", "own-password"), ("password", password)];
         node.admin.submit("/console/sign-in", &fields).await
@@ -250,7 +257,7 @@ async fn the_own_password_cannot_be_changed_to_a_weak_one() {
 
 #[tokio::test]
 async fn a_browser_signs_in_and_out() {
-    let node = TestNode::start().await;
+    let node = start_node().await;
     let browser = node.admin.anonymous().sending("accept", "text/html");
     let page = browser.get("/").await;
     assert!(page.text.contains("Sign in to kedge"), "{}", page.text);
@@ -281,6 +288,18 @@ async fn a_browser_signs_in_and_out() {
 
 #[tokio::test]
 async fn programs_still_get_the_version_of_the_api() {
-    let node = TestNode::start().await;
+    let node = start_node().await;
     assert_eq!(node.admin.anonymous().get("/").await.text, "\"v2\"");
+}
+
+#[tokio::test]
+async fn search_results_are_independent_of_the_account_menu() {
+    let node = start_node().await;
+
+    let page = findings::page(&node, "/console/search?q=admin").await;
+    assert!(page.contains("Switch to second"), "{page}");
+    assert!(page.contains(">admin</a>"), "{page}");
+
+    let page = findings::page(&node, "/console/search?q=absent").await;
+    assert!(!page.contains(">admin</a>"), "{page}");
 }

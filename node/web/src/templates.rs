@@ -139,3 +139,30 @@ fn icon(name: &str) -> Result<Value, Error> {
         "<svg class=\"icon\" viewBox=\"0 0 16 16\" aria-hidden=\"true\"><path d=\"{path}\"/></svg>"
     )))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A block sees the variables that its layout has set, in place of the page's context.
+    #[test]
+    fn layouts_set_variables_only_in_a_scope_without_blocks() {
+        let is_layout =
+            |name: &str| all().any(|(_, text)| text.contains(&format!("extends \"{name}\"")));
+        let layouts: Vec<Template> = all().filter(|(name, _)| is_layout(name)).collect();
+        assert!(!layouts.is_empty());
+
+        for (name, text) in layouts {
+            let mut depth = 0;
+            for tag in text.split("{%").skip(1) {
+                match tag.trim_start_matches('-').split_whitespace().next() {
+                    Some("with") => depth += 1,
+                    Some("endwith") => depth -= 1,
+                    Some("set") => assert_ne!(depth, 0, "{name}: {tag}"),
+                    Some("block") => assert_eq!(depth, 0, "{name}: {tag}"),
+                    _ => {}
+                }
+            }
+        }
+    }
+}

@@ -1,6 +1,6 @@
 //! The Findings page, and the pages that show its counts.
 
-use super::{assert_is_page, links, node_with_image};
+use super::{assert_is_page, links, node_with_image, start_node};
 use crate::imports::{sbom, send};
 use kedge_testkit::node::TestNode;
 use kedge_testkit::registry::FakeRegistry;
@@ -117,7 +117,7 @@ async fn an_uploaded_sbom_is_found_by_name() {
 
 #[tokio::test]
 async fn invalid_filters_and_missing_data_are_reported() {
-    let node = TestNode::start().await;
+    let node = start_node().await;
     for query in ["group=color", "running=maybe", "offset=-1", "severty=high"] {
         let answer = node.admin.get(&format!("/console/findings?{query}")).await;
         assert_eq!(answer.status, StatusCode::BAD_REQUEST, "{query}: {}", answer.text);

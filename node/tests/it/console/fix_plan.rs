@@ -1,14 +1,14 @@
 //! The fix plan and the layers of an image.
 
 use super::findings::page;
+use super::start_node;
 use kedge_testkit::image::debian_layers;
-use kedge_testkit::node::TestNode;
 use kedge_testkit::registry::FakeRegistry;
 use serde_json::json;
 
 #[tokio::test]
 async fn an_image_shows_its_plan_secrets_and_layers() {
-    let node = TestNode::start().await;
+    let node = start_node().await;
     let registry = FakeRegistry::open().await;
     node.admin.post("/v2/registries", &json!({"registry": registry.host()})).await;
     node.analyze(&registry.push("base/python", "1", &debian_layers().build())).await;

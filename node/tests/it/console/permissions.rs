@@ -1,7 +1,7 @@
 //! The console offers only the changes that the visitor's role allows.
 
-use super::crawl;
 use super::findings::node_with_assets;
+use super::{crawl, start_node};
 use kedge_testkit::node::{Client, TestNode};
 use reqwest::StatusCode;
 use serde_json::json;
@@ -130,7 +130,7 @@ async fn a_read_only_user_is_offered_no_changes() {
 
 #[tokio::test]
 async fn a_missing_permission_is_explained() {
-    let node = TestNode::start().await;
+    let node = start_node().await;
     let reader = add_reader(&node).await;
     let fields = [("action", "add"), ("name", "shop"), ("version", "1")];
     let refused = reader.submit("/console/applications", &fields).await;
@@ -141,7 +141,7 @@ async fn a_missing_permission_is_explained() {
 
 #[tokio::test]
 async fn a_duplicate_registry_points_to_the_existing_entry() {
-    let node = TestNode::start().await;
+    let node = start_node().await;
     let registry = ("registry", "registry.example.com");
     submit(
         &node,

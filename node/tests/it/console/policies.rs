@@ -1,8 +1,8 @@
 //! The policy editor.
 
-use super::{MARKUP, assert_is_page, node_with_image};
+use super::{MARKUP, assert_is_page, node_with_image, start_node};
 use kedge_policy::gates::GATES;
-use kedge_testkit::node::{Client, TestNode, TestResponse};
+use kedge_testkit::node::{Client, TestResponse};
 use reqwest::StatusCode;
 use serde_json::{Value, json};
 
@@ -103,7 +103,7 @@ async fn stored(client: &Client, id: &str) -> Value {
 
 #[tokio::test]
 async fn a_policy_is_written_without_json() {
-    let node = TestNode::start().await;
+    let node = start_node().await;
     let mut editor = create(&node.admin, "Shop: production", "shop-production").await;
     editor.press("add /rule_sets/0/rules", &[]).await;
     assert!(editor.fields().len() < 15, "{:?}", editor.fields());
@@ -153,7 +153,7 @@ async fn a_policy_is_written_without_json() {
 
 #[tokio::test]
 async fn every_trigger_and_parameter_has_a_sentence_and_a_field() {
-    let node = TestNode::start().await;
+    let node = start_node().await;
     let mut editor = create(&node.admin, "all", "all").await;
     let mut document = editor.document();
     for (gate, trigger) in GATES.iter().flat_map(|it| it.triggers.iter().map(move |t| (it, t))) {
@@ -182,7 +182,7 @@ async fn every_trigger_and_parameter_has_a_sentence_and_a_field() {
 
 #[tokio::test]
 async fn forms_keep_everything_that_the_user_did_not_change() {
-    let node = TestNode::start().await;
+    let node = start_node().await;
     let param = |name: &str, value: &str| json!({"name": name, "value": value});
     let set =
         |id: &str, rules: Value| json!({"id": id, "name": MARKUP, "version": "2", "rules": rules});
@@ -313,7 +313,7 @@ async fn the_preview_names_assets_that_no_rule_evaluates() {
 
 #[tokio::test]
 async fn a_reader_sees_sentences_and_no_buttons() {
-    let node = TestNode::start().await;
+    let node = start_node().await;
     let password = "x7#Kq9!vTz2m";
     let user = json!({"username": "bob", "password": password, "role": "read-only"});
     node.admin.post("/kedge/v1/accounts/admin/users", &user).await;
@@ -343,7 +343,7 @@ async fn rename(client: &Client, name: &str) -> Editor {
 
 #[tokio::test]
 async fn a_concurrent_change_is_overwritten_only_on_request() {
-    let node = TestNode::start().await;
+    let node = start_node().await;
     let mut other = create(&node.admin, "p", "p").await;
     let mut editor = rename(&node.admin, "mine").await;
     other.press("add /rule_sets/0/rules", &[]).await;
@@ -374,7 +374,7 @@ async fn a_concurrent_change_is_overwritten_only_on_request() {
 
 #[tokio::test]
 async fn conflicts_depend_on_the_document() {
-    let node = TestNode::start().await;
+    let node = start_node().await;
     create(&node.admin, "p", "p").await;
     let mut editor = rename(&node.admin, "mine").await;
     node.admin.submit(&editor.path, &[("action", "delete")]).await;
@@ -400,7 +400,7 @@ async fn conflicts_depend_on_the_document() {
 
 #[tokio::test]
 async fn a_new_mapping_starts_like_the_catch_all_mapping() {
-    let node = TestNode::start().await;
+    let node = start_node().await;
     let mut editor = create(&node.admin, "p", "p").await;
     for action in ["add /rule_sets", "view allowlists", "add /allowlists"] {
         editor.press(action, &[]).await;

@@ -1,5 +1,6 @@
 //! The settings pages. One node serves all tasks, and the audit log then has their records.
 
+use super::start_node;
 use kedge_testkit::image::debian;
 use kedge_testkit::node::{Client, TestNode, TestResponse};
 use kedge_testkit::registry::FakeRegistry;
@@ -21,7 +22,7 @@ fn assert_saved(answer: &TestResponse) {
 
 #[tokio::test]
 async fn an_administrator_sets_up_an_account_without_the_cli() {
-    let node = TestNode::start().await;
+    let node = start_node().await;
     let registry = FakeRegistry::with_login("ci", "registry-secret").await;
     add_registry(&node.admin, &registry.host()).await;
     watch_a_pattern(&node.admin, &registry).await;

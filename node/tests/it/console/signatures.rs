@@ -1,10 +1,9 @@
 //! Trusted signers, and the signatures of an image.
 
 use super::findings::page;
-use super::{MARKUP, node_with_image};
+use super::{MARKUP, node_with_image, start_node};
 use kedge_artifact::attestation::{SIGNATURE, SLSA_V1};
 use kedge_signature::SigningKey;
-use kedge_testkit::node::TestNode;
 use serde_json::json;
 
 const SIGNERS: &str = "/console/signers";
@@ -55,7 +54,7 @@ async fn an_image_appears_signed_only_while_its_signer_is_trusted() {
 
 #[tokio::test]
 async fn the_form_neither_replaces_a_signer_nor_returns_a_private_key() {
-    let node = TestNode::start().await;
+    let node = start_node().await;
     let key = [
         ("action", "add"),
         ("name", "ci"),

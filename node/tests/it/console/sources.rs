@@ -1,6 +1,6 @@
 //! Uploads on the Assets page, and the page of an uploaded SBOM.
 
-use super::{MARKUP, assert_is_page, links};
+use super::{MARKUP, assert_is_page, links, start_node};
 use crate::imports::sbom;
 use kedge_testkit::node::{Client, TestNode, TestResponse};
 use reqwest::StatusCode;
@@ -26,7 +26,7 @@ async fn page(node: &TestNode, path: &str) -> String {
 
 #[tokio::test]
 async fn an_uploaded_sbom_shows_its_packages_and_exploited_vulnerabilities() {
-    let node = TestNode::start().await;
+    let node = start_node().await;
     node.sync_feeds().await;
     assert!(page(&node, "/console/sources").await.contains("type=\"file\""));
     let path = uploaded_path(&upload(&node.admin, MARKUP, "7", &sbom("widget").to_string()).await);
@@ -47,7 +47,7 @@ async fn an_uploaded_sbom_shows_its_packages_and_exploited_vulnerabilities() {
 
 #[tokio::test]
 async fn the_packages_of_an_sbom_are_paged_and_filtered() {
-    let node = TestNode::start().await;
+    let node = start_node().await;
     let package = |index| {
         let name = format!("part-{index:03}");
         json!({"type": "library", "name": name, "version": "1", "purl": format!("pkg:npm/{name}@1")})
@@ -65,7 +65,7 @@ async fn the_packages_of_an_sbom_are_paged_and_filtered() {
 
 #[tokio::test]
 async fn a_rejected_upload_shows_the_error_in_the_form() {
-    let node = TestNode::start().await;
+    let node = start_node().await;
     let valid = sbom("widget").to_string();
     for (version, document) in [("1", "not an SBOM"), ("1", ""), (" ", valid.as_str())] {
         let rejected = upload(&node.admin, "gateway", version, document).await;
@@ -102,7 +102,7 @@ async fn accepted_findings_are_counted_and_named_in_the_history() {
 
 #[tokio::test]
 async fn selected_assets_are_deleted_and_the_filter_is_kept() {
-    let node = TestNode::start().await;
+    let node = start_node().await;
     let path = uploaded_path(&upload(&node.admin, "kiosk", "7", &sbom("widget").to_string()).await);
     let id = path.strip_prefix("/console/sources/").unwrap();
     let list = "/console/assets?kind=sbom";
