@@ -51,10 +51,12 @@ pub(crate) const TABLE: &[(&str, &str)] = &[
     ("CS_DEFAULT_BRANCH_IMAGE", "image of the default branch, for '-o gitlab'"),
     ("KEDGE_BACKUP_PASSPHRASE", "passphrase for 'system backup', 'verify' and 'restore'"),
     (COSIGN_PASSWORD, "password of the private key for 'attest'"),
-    ("DOCKER_CONFIG", "directory of Docker's config.json, read for registry credentials"),
+    ("DOCKER_CONFIG", "directory of Docker's registry credentials and contexts"),
     ("REGISTRY_AUTH_FILE", "Podman's registry credentials file"),
-    ("DOCKER_HOST", "unix:// address of the Docker socket, for docker:NAME and --prefer-docker"),
-    ("CONTAINER_HOST", "unix:// address of the Podman socket, for podman:NAME"),
+    ("DOCKER_HOST", "address of the Docker engine, for docker:NAME and --prefer-docker"),
+    ("DOCKER_CONTEXT", "Docker context, if DOCKER_HOST is not set (default: the current one)"),
+    ("CONTAINER_HOST", "address of the Podman service, for podman:NAME"),
+    ("CONTAINER_CONNECTION", "Podman connection, for podman:NAME"),
     ("SSH_AUTH_SOCK", "passed to git for git:URL, along with PATH, HOME and the proxy variables"),
     ("AWS_REGION", "region for 'agent ecs' (fallback: AWS_DEFAULT_REGION)"),
     (
@@ -147,25 +149,28 @@ fn home() -> Option<PathBuf> {
     get(if cfg!(windows) { "USERPROFILE" } else { "HOME" }).map(PathBuf::from)
 }
 
-/// Returns the sockets, Git environment and Maven repository that local targets need.
+fn docker_config_dir() -> Option<PathBuf> {
+    get("DOCKER_CONFIG").map(PathBuf::from).or_else(|| Some(home()?.join(".docker")))
+}
+
+pub(crate) fn engine_settings() -> kedge_source::EngineSettings {
+    kedge_source::EngineSettings {
+        docker_host: get("DOCKER_HOST"),
+        docker_context: get("DOCKER_CONTEXT"),
+        docker_config: docker_config_dir(),
+        container_host: get("CONTAINER_HOST"),
+        container_connection: get("CONTAINER_CONNECTION"),
+        xdg_runtime_dir: get("XDG_RUNTIME_DIR").map(PathBuf::from),
+    }
+}
+
+/// Returns the engine settings, Git environment and Maven repository that local targets need.
 pub(crate) fn surroundings() -> kedge_source::LocalEnvironment {
-    let socket = |name: &str| {
-        let scheme = if cfg!(windows) { "npipe://" } else { "unix://" };
-        let path = get(name)?.strip_prefix(scheme).map(PathBuf::from)?;
-        Some(path).filter(|path| path.is_absolute())
-    };
-    let of_user =
-        get("XDG_RUNTIME_DIR").map(|folder| PathBuf::from(folder).join("podman/podman.sock"));
-    let podman = kedge_source::Engine::Podman.socket().to_owned();
     let passed = ["PATH", "HOME", "SSH_AUTH_SOCK", "SYSTEMROOT", "USERPROFILE"];
     let passed = passed.into_iter().chain(PROXY_VARIABLES);
     let with_value = |name: &str| get(name).map(|value| (name.to_owned(), value));
     kedge_source::LocalEnvironment {
-        docker_sockets: socket("DOCKER_HOST").into_iter().collect(),
-        podman_sockets: match socket("CONTAINER_HOST") {
-            Some(named) => vec![named],
-            None => of_user.into_iter().chain([podman]).collect(),
-        },
+        engines: engine_settings(),
         git_environment: passed.filter_map(with_value).collect(),
         maven: home().and_then(|home| kedge_source::MavenRepository::of_user(&home)),
     }
@@ -215,8 +220,7 @@ pub(crate) fn layer_cache_dir() -> Option<PathBuf> {
 pub(crate) fn registry_auth_files() -> Vec<PathBuf> {
     let mut files = Vec::new();
     files.extend(get("REGISTRY_AUTH_FILE").map(PathBuf::from));
-    let docker = get("DOCKER_CONFIG").map(PathBuf::from);
-    files.extend(docker.or_else(|| Some(home()?.join(".docker"))).map(|d| d.join("config.json")));
+    files.extend(docker_config_dir().map(|directory| directory.join("config.json")));
     files.extend(get("XDG_RUNTIME_DIR").map(|d| PathBuf::from(d).join("containers/auth.json")));
     files.extend(home().map(|d| d.join(".config/containers/auth.json")));
     files

@@ -53,8 +53,8 @@ pub use ranges::READ_IN_PART;
 pub use signed::{SignedError, SigningKey, signed_classifiers};
 pub use source::{Image, ImageSource, LayerInput, LayerSource, LayerStream, RawDocument};
 pub use sources::{
-    DirectorySource, DockerArchiveSource, Engine, GitLocation, LocalEnvironment, MavenRepository,
-    OciArchiveSource, OciLayoutSource, RegistrySource, from_engine, from_git, from_stream, open,
-    open_local,
+    DirectorySource, DockerArchiveSource, Engine, EngineSettings, GitLocation, LocalEnvironment,
+    MavenRepository, OciArchiveSource, OciLayoutSource, RegistrySource, from_engine, from_git,
+    from_stream, is_in_docker, open, open_local,
 };
 pub use spec::{SpecError, TargetSpec};

@@ -112,6 +112,15 @@ pub const XZ_MEMORY_KIB: u32 = 100 << 10;
 /// Size of the status line and headers of a container engine's response.
 pub const ENGINE_HEAD_BYTES_MAX: u64 = 64 << 10;
 
+/// Size of Docker's `config.json` or of a context. Hundreds of stored tokens fit.
+pub const ENGINE_CONFIG_BYTES_MAX: u64 = 4 << 20;
+
+/// Output of `docker` or `podman` that is read at a time: the capacity of a pipe on Linux.
+pub const ENGINE_CHUNK_BYTES: u64 = 64 << 10;
+
+/// The end of the error output of `docker` or `podman` that an error quotes: a few lines.
+pub const ENGINE_MESSAGE_BYTES_MAX: u64 = 1 << 10;
+
 /// Read timeout for a container engine, which collects all layers before it responds.
 pub const ENGINE_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(300);
 

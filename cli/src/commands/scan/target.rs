@@ -206,16 +206,9 @@ pub(crate) async fn open_preferring_docker(
         }
     };
     let hint = format!("to scan the image in the registry, use registry:{text}");
-    let surroundings = environment::surroundings();
-    if environment::get("DOCKER_HOST").is_some() && surroundings.docker_sockets.is_empty() {
-        let what =
-            format!("cannot look for {text} in Docker: DOCKER_HOST is not a unix:// address");
-        return Err(
-            Failure::error(what).hint(format!("scan the output of 'docker save', or, {hint}"))
-        );
-    }
-    let is_local = surroundings.has_image(Engine::Docker, text).await;
+    let is_local = kedge_source::is_in_docker(text, environment::engine_settings()).await;
     if !is_local.map_err(|error| Failure::from(error).hint(hint))? {
+        ui.note(&format!("{text} was not found in Docker; reading it from the registry"));
         return open(ui, located, flags).await;
     }
     let spec = TargetSpec::Engine { engine: Engine::Docker, name: text.to_owned() };

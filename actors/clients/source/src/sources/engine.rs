@@ -1,17 +1,23 @@
-//! Reads an image from a local container engine.
+//! Reads an image from a container engine.
 //!
 //! Docker and Podman both serve the Docker Engine API on a Unix socket, and `GET
 //! /images/{name}/get` returns the output of `docker save`. Requests use HTTP/1.0, so that the body
-//! is not chunked and ends with the connection.
+//! is not chunked and ends with the connection. `selection` finds the engine that the user's own
+//! commands reach, and `command` runs the engine's client if that engine has no local socket.
+
+mod command;
+pub(super) mod selection;
 
 use crate::error::TargetError;
 use crate::limits::{ENGINE_HEAD_BYTES_MAX, ENGINE_TIMEOUT};
 use crate::os;
 use crate::source::ImageSource;
 use crate::sources::{blocking, from_stream};
+use command::CommandError;
+use selection::{EngineAddress, EngineSettings};
 use std::fmt;
 use std::io::{self, BufRead, BufReader, Read, Write as _};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 
 /// A container engine.
@@ -48,44 +54,92 @@ impl fmt::Display for Engine {
     }
 }
 
-/// Exports an image from an engine, using the first of `sockets` that exists. Fails if the engine
-/// is unreachable, lacks the image or returns an invalid archive.
+/// Exports an image from the selected engine. Fails if the engine is unreachable, lacks the image
+/// or returns an invalid archive.
 pub async fn from_engine(
     engine: Engine,
     name: &str,
-    sockets: Vec<PathBuf>,
+    settings: EngineSettings,
 ) -> Result<Arc<dyn ImageSource>, TargetError> {
     let place = format!("{engine}:{name}");
-    let wanted = name.to_owned();
-    let body = blocking(&place, move || request_image(engine, &wanted, &sockets)).await?;
-    from_stream(body, &place, None).await
+    let name = name.to_owned();
+    let archive = blocking(&place, move || export(engine, &name, &settings)).await?;
+    from_stream(archive, &place, None).await
+}
+
+fn export(
+    engine: Engine,
+    name: &str,
+    settings: &EngineSettings,
+) -> Result<Box<dyn Read + Send>, TargetError> {
+    let address = settings.select(engine)?;
+    let sockets = match &address {
+        EngineAddress::Socket(path) => return Ok(Box::new(request_image(engine, name, path)?)),
+        EngineAddress::Remote(_) => &[][..],
+        EngineAddress::Unconfigured(sockets) => sockets,
+    };
+
+    match (
+        command::run(engine, &address, "save", name),
+        sockets.iter().find(|path| os::socket_exists(path)),
+    ) {
+        (Ok(archive), _) => Ok(Box::new(archive)),
+        (Err(CommandError::NotInstalled), Some(path)) => {
+            Ok(Box::new(request_image(engine, name, path)?))
+        }
+        (Err(CommandError::NoSuchImage), _) => {
+            Err(not_found(engine, name, Path::new(engine.as_str())))
+        }
+        (Err(error), _) => Err(unavailable(engine, format!("{address}: {error}"))),
+    }
+}
+
+fn not_found(engine: Engine, name: &str, place: &Path) -> TargetError {
+    TargetError::ImageNotFound {
+        path: place.to_owned(),
+        wanted: name.to_owned(),
+        available: format!("see `{engine} images`"),
+    }
 }
 
 fn unavailable(engine: Engine, what: impl Into<String>) -> TargetError {
     TargetError::Engine { engine: engine.as_str(), what: what.into() }
 }
 
-/// Returns true if the engine has an image of this name, and false if it does not or if none of
-/// `sockets` exists. Fails if a socket exists but the engine does not respond.
-pub(super) async fn has_image(
-    engine: Engine,
-    name: &str,
-    sockets: Vec<PathBuf>,
-) -> Result<bool, TargetError> {
-    let Some(path) = sockets.into_iter().find(|path| os::socket_exists(path)) else {
-        return Ok(false);
-    };
-    let resource = format!("/images/{}/json", escaped(name));
-    blocking(&format!("{engine}:{name}"), move || match get(engine, &path, &resource)? {
-        (200, _) => Ok(true),
-        (404, _) => Ok(false),
-        (status, _) => Err(unavailable(engine, format!("unexpected HTTP status {status}"))),
-    })
-    .await
+/// Returns false if Docker lacks the image, or if no engine is configured or running. Fails if the
+/// selected engine does not respond.
+pub async fn is_in_docker(name: &str, settings: EngineSettings) -> Result<bool, TargetError> {
+    let place = format!("docker:{name}");
+    let name = name.to_owned();
+    blocking(&place, move || inspect(&name, &settings.select(Engine::Docker)?)).await
+}
+
+fn inspect(name: &str, address: &EngineAddress) -> Result<bool, TargetError> {
+    let engine = Engine::Docker;
+    match address {
+        EngineAddress::Socket(path) => {
+            match get(engine, path, &format!("/images/{}/json", escaped(name)))? {
+                (200, _) => Ok(true),
+                (404, _) => Ok(false),
+                (status, _) => Err(unavailable(engine, format!("unexpected HTTP status {status}"))),
+            }
+        }
+        EngineAddress::Remote(_) => command::has_image(engine, address, name)
+            .map_err(|error| unavailable(engine, format!("{address}: {error}"))),
+        // `docker` may be a wrapper for Podman, which needs no socket. Docker's own client fails.
+        EngineAddress::Unconfigured(_) => {
+            Ok(command::has_image(engine, address, name).unwrap_or(false))
+        }
+    }
 }
 
 /// Sends a request, and returns the status and the unread body.
 fn get(engine: Engine, path: &Path, resource: &str) -> Result<(u16, Body), TargetError> {
+    if !os::socket_exists(path) {
+        let what = format!("no socket found at {}; is the engine running?", path.display());
+        return Err(unavailable(engine, what));
+    }
+
     let failed = |error: io::Error| unavailable(engine, format!("{}: {error}", path.display()));
     let mut socket = os::connect(path, ENGINE_TIMEOUT).map_err(failed)?;
     let request = format!("GET {resource} HTTP/1.0\r\nHost: localhost\r\n\r\n");
@@ -95,19 +149,10 @@ fn get(engine: Engine, path: &Path, resource: &str) -> Result<(u16, Body), Targe
     Ok((status, Body { answer, left }))
 }
 
-fn request_image(engine: Engine, name: &str, sockets: &[PathBuf]) -> Result<Body, TargetError> {
-    let Some(path) = sockets.iter().find(|path| os::socket_exists(path)) else {
-        let tried: Vec<String> = sockets.iter().map(|path| path.display().to_string()).collect();
-        let what = format!("no socket found at {}; is the engine running?", tried.join(" or "));
-        return Err(unavailable(engine, what));
-    };
+fn request_image(engine: Engine, name: &str, path: &Path) -> Result<Body, TargetError> {
     match get(engine, path, &format!("/images/{}/get", escaped(name)))? {
         (200, body) => Ok(body),
-        (404, _) => Err(TargetError::ImageNotFound {
-            path: path.clone(),
-            wanted: name.to_owned(),
-            available: format!("see `{engine} images`"),
-        }),
+        (404, _) => Err(not_found(engine, name, path)),
         (status, _) => Err(unavailable(engine, format!("unexpected HTTP status {status}"))),
     }
 }

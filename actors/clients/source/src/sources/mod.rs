@@ -17,7 +17,8 @@ pub(crate) mod unpack;
 
 pub use directory::DirectorySource;
 pub use docker_archive::DockerArchiveSource;
-pub use engine::{Engine, from_engine};
+pub use engine::selection::EngineSettings;
+pub use engine::{Engine, from_engine, is_in_docker};
 pub(crate) use git::without_password;
 pub use git::{GitLocation, from_git};
 pub use layout::{OciArchiveSource, OciLayoutSource};
@@ -31,36 +32,17 @@ use crate::source::ImageSource;
 use crate::spec::TargetSpec;
 use kedge_artifact::reference::Reference;
 use kedge_registry::{Client, Endpoint};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 
 /// The local resources that may be used to read a target.
 #[derive(Debug, Clone, Default)]
 pub struct LocalEnvironment {
-    /// Docker sockets to try, in order; empty means the default socket.
-    pub docker_sockets: Vec<PathBuf>,
-    /// Podman sockets, likewise.
-    pub podman_sockets: Vec<PathBuf>,
+    pub engines: EngineSettings,
     /// Environment variables passed to `git`.
     pub git_environment: Vec<(String, String)>,
     /// The user's local Maven repository. A node has none.
     pub maven: Option<MavenRepository>,
-}
-
-impl LocalEnvironment {
-    /// Returns true if a local engine has the image, and false if it does not or is not installed.
-    /// Fails if the engine's socket exists but the engine does not respond.
-    pub async fn has_image(&self, engine: Engine, name: &str) -> Result<bool, TargetError> {
-        engine::has_image(engine, name, self.sockets(engine)).await
-    }
-
-    fn sockets(&self, engine: Engine) -> Vec<PathBuf> {
-        let named = match engine {
-            Engine::Docker => &self.docker_sockets,
-            Engine::Podman => &self.podman_sockets,
-        };
-        if named.is_empty() { vec![engine.socket().to_owned()] } else { named.clone() }
-    }
 }
 
 /// Opens a local target, or returns `None` for a registry reference. Fails if an archive, engine or
@@ -91,7 +73,7 @@ pub async fn open_local(
             Arc::new(DockerArchiveSource::open(path, name).await?)
         }
         TargetSpec::Engine { engine, name } => {
-            from_engine(engine, &name, surroundings.sockets(engine)).await?
+            from_engine(engine, &name, surroundings.engines.clone()).await?
         }
         TargetSpec::Git(place) => {
             from_git(place, surroundings.git_environment.clone(), surroundings.maven.clone())

@@ -2,8 +2,8 @@
 
 use crate::fixture::{METADATA, STATUS, Store, layers, package_names, run, sbom_bytes};
 use kedge_source::{
-    AnalyzeOptions, Engine, GitLocation, ImageSource, NoCache, TargetAnalysis, TargetError,
-    analyze, from_engine, from_git, from_stream, quiet,
+    AnalyzeOptions, Engine, EngineSettings, GitLocation, ImageSource, NoCache, TargetAnalysis,
+    TargetError, analyze, from_engine, from_git, from_stream, quiet,
 };
 use std::io::{Read as _, Write as _};
 use std::os::unix::net::UnixListener;
@@ -42,7 +42,9 @@ fn engine(folder: &Path, answer: Vec<u8>) -> (PathBuf, std::thread::JoinHandle<S
 async fn ask(head: &str, body: &[u8]) -> (Result<Arc<dyn ImageSource>, TargetError>, String) {
     let folder = tempfile::tempdir().unwrap();
     let (path, thread) = engine(folder.path(), [head.as_bytes(), body].concat());
-    let opened = from_engine(Engine::Docker, "team/app:1", vec![path]).await;
+    let docker_host = Some(format!("unix://{}", path.display()));
+    let settings = EngineSettings { docker_host, ..EngineSettings::default() };
+    let opened = from_engine(Engine::Docker, "team/app:1", settings).await;
     (opened, thread.join().unwrap())
 }
 
@@ -76,7 +78,9 @@ async fn engine_failures_have_specific_errors() {
     let long = format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n", bytes.len() + 1);
     check(&long, &bytes, "target_unreadable", "closed the connection early").await;
     check("HTTP/1.1 200 OK\r\n\r\n", b"no tar", "target_malformed", "not an image archive").await;
-    let absent = from_engine(Engine::Podman, "x", vec!["/absent/podman.sock".into()]).await;
+    let container_host = Some("unix:///absent/podman.sock".to_owned());
+    let settings = EngineSettings { container_host, ..EngineSettings::default() };
+    let absent = from_engine(Engine::Podman, "x", settings).await;
     let error = absent.err().unwrap();
     assert_eq!(error.code(), "engine_unavailable");
     assert!(error.to_string().contains("/absent/podman.sock"), "{error}");
