@@ -19,7 +19,8 @@ Lists and objects (node and 'db' commands)
   json-raw       the API's fields, without apiVersion and kind
 
 Scan results
-  grouped        findings by file or layer, and then by package (default)
+  grouped        findings by file or layer, and then by package (default). Without -o and outside
+                 a terminal, each finding's line also has its package and version
   table, wide, csv, markdown
   json           the full result: findings with match details, suppressed findings with their
                  rules, data coverage and problems (alias: kedge-json)

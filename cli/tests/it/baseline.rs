@@ -187,14 +187,14 @@ fn the_proposed_line_accepts_one_gap_until_it_expires() {
 }
 
 #[test]
-fn the_default_output_groups_by_file_or_layer_within_100_columns() {
+fn grouped_output_is_by_file_or_layer_within_100_columns() {
     let long = format!("@{}/parse", "scope".repeat(30));
     let home = home(&[("npm", "parse", "CVE-2030-1"), ("npm", &long, "CVE-2030-2")]);
     project(&home, "app/web", &["parse@1.0.0"]);
     let lock = json!({"lockfileVersion": 3, "packages": {format!("node_modules/{long}"): {"version": "1.0.0"}}});
     put(&home.path("app"), "api/package-lock.json", lock.to_string());
 
-    let text = home.ok(&["scan", "dir:app"]).stdout;
+    let text = home.ok(&["scan", "dir:app", "-o", "grouped"]).stdout;
     assert!(
         text.contains("\nweb/package-lock.json\n  parse 1.0.0 (npm)\n    Unknown     CVE-2030-1"),
         "{text}"

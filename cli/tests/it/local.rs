@@ -565,3 +565,19 @@ fn file_names_stay_text_in_markdown() {
         assert!(!markdown.contains(markup), "{markdown}");
     }
 }
+
+#[test]
+fn only_the_piped_default_output_has_the_package_before_each_severity() {
+    let home = Home::with_database();
+    fixtures::docker_archive(&home.path("app.tar"));
+    let critical_row = |arguments: &[&str]| {
+        let text = home.ok(arguments).stdout;
+        assert!(text.contains("\nLayer 1 of 1"), "{text}");
+
+        let line = text.lines().find(|line| line.contains("Critical")).unwrap();
+        line.to_lowercase().split_whitespace().take(3).collect::<Vec<_>>().join(" ")
+    };
+
+    assert_eq!(critical_row(&["scan", "app.tar"]), "django 3.2.0 critical");
+    assert_eq!(critical_row(&["scan", "app.tar", "-o", "grouped"]), "critical cve-2030-0100 3.2.5");
+}

@@ -208,7 +208,11 @@ fn releases() -> Map<String, Value> {
 #[test]
 fn the_document_is_compatible_with_every_release() {
     let (current, releases) = (document(), releases());
-    assert!(releases.len() >= 2, "fixtures are missing");
+    let commits = include_str!("../../../.ci/released.txt").lines();
+    for commit in commits.filter(|line| !line.is_empty() && !line.starts_with('#')) {
+        assert!(releases.contains_key(commit), "add testdata/released/{commit}.json");
+    }
+
     let mut found = BTreeSet::new();
     for (name, released) in &releases {
         assert!(members(&released["operations"]).count() > 100, "{name}");

@@ -19,6 +19,9 @@ const SEVERITY_CHARS: usize = "Negligible".len();
 /// A longer fixed version pushes its title to the right, and not those of all rows.
 const FIX_CHARS_MAX: usize = 20;
 
+/// The same for a package with its version. Scripts search for them, so they are never shortened.
+const PACKAGE_CHARS_MAX: usize = 40;
+
 /// A title that has less room is omitted.
 const TITLE_CHARS_MIN: usize = 12;
 
@@ -69,8 +72,15 @@ pub(super) fn file_name<'p>(content: &Content, path: &'p str) -> &'p str {
     if content.kind == "directory" { file.trim_start_matches('/') } else { file }
 }
 
-/// Writes the rows. The group and the package with the highest risk come first.
-pub(super) fn write(page: &mut Page, content: &Content, last_column: &str, mut rows: Vec<Row<'_>>) {
+/// Writes the rows. The group and the package with the highest risk come first. With
+/// `repeats_package`, each row starts with its package, for tools that search by line.
+pub(super) fn write(
+    page: &mut Page,
+    content: &Content,
+    last_column: &str,
+    mut rows: Vec<Row<'_>>,
+    repeats_package: bool,
+) {
     if rows.is_empty() {
         return;
     }
@@ -80,11 +90,13 @@ pub(super) fn write(page: &mut Page, content: &Content, last_column: &str, mut r
         rows.iter().map(|row| text(row.finding).chars().count()).fold(title.len(), usize::max)
     };
     let columns = Columns {
+        package: repeats_package
+            .then(|| widest(name_and_version, "PACKAGE").min(PACKAGE_CHARS_MAX)),
         id: widest(|it| it.display_id().clone(), "ID"),
         fix: widest(fix, "FIXED IN").min(FIX_CHARS_MAX),
     };
     let header = columns.line(page, ["SEVERITY", "ID", "FIXED IN", last_column]);
-    page.verbatim("    ", &header);
+    page.verbatim(&columns.prefix("PACKAGE"), &header);
 
     let packages: HashMap<&PackageId, &Package> =
         content.sbom.packages.iter().map(|package| (&package.id, package)).collect();
@@ -162,6 +174,10 @@ fn write_package(
     }
 }
 
+fn name_and_version(finding: &Finding) -> String {
+    format!("{} {}", finding.package_name, finding.package_version)
+}
+
 fn fix(finding: &Finding) -> String {
     match finding.fix.versions.as_slice() {
         [] => fix_word(finding.fix.state).replace('_', " "),
@@ -174,11 +190,18 @@ fn fix(finding: &Finding) -> String {
 
 /// The widths of the columns that depend on the findings.
 struct Columns {
+    package: Option<usize>,
     id: usize,
     fix: usize,
 }
 
 impl Columns {
+    /// Returns the text before the severity. It takes no room from the title, which has the KEV mark.
+    fn prefix(&self, package: &str) -> String {
+        let cell = self.package.map(|width| format!("{:width$}  ", plain(package)));
+        format!("    {}", cell.unwrap_or_default())
+    }
+
     fn line(&self, page: &Page, [severity, id, fix, title]: [&str; 4]) -> String {
         let start = format!("{severity:SEVERITY_CHARS$}  {id:0$}  {fix:1$}  ", self.id, self.fix);
         let room = page.width.saturating_sub(4 + start.chars().count());
@@ -199,6 +222,7 @@ impl Columns {
                 severity.dimmed().to_string()
             }
         };
-        page.text.push_str(&format!("    {colored}{}\n", &line[severity.len()..]));
+        let prefix = self.prefix(&name_and_version(finding));
+        page.text.push_str(&format!("{prefix}{colored}{}\n", &line[severity.len()..]));
     }
 }

@@ -28,6 +28,8 @@ const SUMMARY_CHARS: usize = 160;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ScanFormat {
+    /// The default: `Grouped`, but outside a terminal each finding's line also names its package.
+    Auto,
     Grouped,
     Table,
     Wide,
@@ -47,7 +49,7 @@ pub(crate) enum ScanFormat {
 impl ScanFormat {
     /// Returns true for the formats that people read in a terminal or a log.
     pub(crate) const fn is_text(self) -> bool {
-        matches!(self, Self::Grouped | Self::Table | Self::Wide)
+        matches!(self, Self::Auto | Self::Grouped | Self::Table | Self::Wide)
     }
 
     /// Returns true if the format's reader compares reports itself, and would take a finding that is
@@ -59,7 +61,9 @@ impl ScanFormat {
     /// Returns true if the format shows gaps to the user.
     pub(crate) const fn shows_gaps(self) -> bool {
         match self {
-            Self::Grouped | Self::Table | Self::Wide | Self::Json | Self::Markdown => true,
+            Self::Auto | Self::Grouped | Self::Table | Self::Wide | Self::Json | Self::Markdown => {
+                true
+            }
             // CI reports include gaps, but the job log does not show them.
             Self::Sarif | Self::Gitlab | Self::Junit => false,
             Self::JsonLines | Self::Csv | Self::Spdx | Self::NativeSbom => false,
@@ -70,7 +74,7 @@ impl ScanFormat {
     /// Returns true if the format shows any part of the fix plan.
     pub(crate) const fn shows_plan(self, is_requested: bool) -> bool {
         match self {
-            Self::Grouped | Self::Table | Self::Wide | Self::Sarif => true,
+            Self::Auto | Self::Grouped | Self::Table | Self::Wide | Self::Sarif => true,
             Self::Json | Self::Markdown => is_requested,
             Self::JsonLines | Self::Csv | Self::Gitlab | Self::Junit => false,
             Self::CycloneDx | Self::CycloneDxXml | Self::Spdx | Self::NativeSbom => false,
@@ -126,7 +130,9 @@ impl Outcome<'_> {
     pub(crate) fn write(&self, out: Out, spec: &Spec<ScanFormat>) -> Result<(), Failure> {
         let sbom = |format| documents::write(&self.content.sbom, format, &self.content.info);
         let bytes = match spec.format {
-            ScanFormat::Grouped | ScanFormat::Table => self.text(out, spec, false).into_bytes(),
+            ScanFormat::Auto | ScanFormat::Grouped | ScanFormat::Table => {
+                self.text(out, spec, false).into_bytes()
+            }
             ScanFormat::Wide => self.text(out, spec, true).into_bytes(),
             ScanFormat::Json => pretty(&self.document())?,
             ScanFormat::JsonLines => self.lines()?,
@@ -245,11 +251,11 @@ impl Outcome<'_> {
 
     fn text(&self, out: Out, spec: &Spec<ScanFormat>, wide: bool) -> String {
         let style = out.style(wide, true, spec.file.is_some());
-        let is_grouped = spec.format == ScanFormat::Grouped;
+        let is_grouped = matches!(spec.format, ScanFormat::Auto | ScanFormat::Grouped);
         let mut page = Page::new(style);
 
         if is_grouped {
-            self.write_groups(&mut page);
+            self.write_groups(&mut page, spec.format == ScanFormat::Auto && !out.terminal);
         } else {
             let table = self.table(spec.format);
             page.text.extend((!table.rows.is_empty()).then(|| table.text(style)));
@@ -275,12 +281,13 @@ impl Outcome<'_> {
         text
     }
 
-    fn write_groups(&self, page: &mut Page) {
+    fn write_groups(&self, page: &mut Page, repeats_package: bool) {
         let open = self.matches.findings.iter().map(Row::open);
-        grouped::write(page, self.content, "TITLE", open.collect());
+        grouped::write(page, self.content, "TITLE", open.collect(), repeats_package);
 
         let suppressed = self.matches.suppressed.iter().filter(|_| self.show_suppressed);
-        grouped::write(page, self.content, "SUPPRESSED", suppressed.map(Row::suppressed).collect());
+        let rows = suppressed.map(Row::suppressed).collect();
+        grouped::write(page, self.content, "SUPPRESSED", rows, repeats_package);
     }
 
     /// Explains a plan that is incomplete although the scan is not, such as for a target version

@@ -147,7 +147,7 @@ impl TrivyFlags {
             }
         };
         match outputs {
-            [] => Ok(vec![Spec { format: self.format.unwrap_or(ScanFormat::Grouped), file: None }]),
+            [] => Ok(vec![Spec { format: self.format.unwrap_or(ScanFormat::Auto), file: None }]),
             outputs => outputs.iter().map(spec).collect(),
         }
     }
