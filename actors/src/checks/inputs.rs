@@ -68,7 +68,7 @@ impl Evaluator {
         let Some(data) = data else { return short_hash(&text) };
 
         let _ = write!(text, " {} ", self.coverage_key.get(data));
-        if policy.required_context().published {
+        if policy.depends_on_generation() {
             text.push_str(&data.manifest().generation);
         }
 

@@ -36,3 +36,4 @@ mod source_mappings;
 mod stub;
 mod triage;
 mod trivy;
+mod unidentified;

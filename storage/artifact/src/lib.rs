@@ -36,4 +36,5 @@ pub mod sbom;
 pub mod text;
 pub mod time;
 pub mod ubuntu;
+pub mod unidentified;
 pub mod vex;

@@ -263,6 +263,13 @@ impl Policy {
             || params.any(|param| param.name.eq_ignore_ascii_case("package_path_exclude"))
     }
 
+    /// Returns true if a feed update can change a verdict without changing any finding or gap.
+    #[must_use]
+    pub fn depends_on_generation(&self) -> bool {
+        self.required_context().published
+            || self.rules().any(crate::gates::analysis::is_unidentified_rule)
+    }
+
     fn has_gate(&self, gates: &[&str]) -> bool {
         let is_one = |gate: &str| gates.iter().any(|known| known.eq_ignore_ascii_case(gate));
         self.rules().any(|rule| is_one(&rule.gate))

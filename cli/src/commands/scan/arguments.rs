@@ -3,7 +3,7 @@
 use super::render::ScanFormat;
 use super::signatures::TrustFlags;
 use super::target::{self, Content, ResolvedTarget, TargetFlags};
-use super::{source_name, trivy};
+use super::{source_name, trivy, unidentified};
 use crate::commands::db::shared::SharedFlags;
 use crate::commands::db::{DatabaseFlags, MirrorFlags};
 use crate::exit::Failure;
@@ -12,6 +12,7 @@ use crate::output::Spec;
 use crate::{Session, text};
 use clap::Args;
 use kedge_artifact::advisory::{FixState, SeverityRank};
+use kedge_artifact::unidentified::UnidentifiedKind;
 use kedge_assess::Name;
 use kedge_matcher::MatchOptions;
 use std::path::PathBuf;
@@ -50,6 +51,10 @@ pub(crate) struct ScanArgs {
     /// Scan for secrets and exit with code 2 if any are found
     #[arg(long)]
     pub(super) fail_on_secrets: bool,
+    /// Exit with code 2 if no package accounts for an executable, or a package's guessed name is in
+    /// no feed; with =KIND,…, only for entry-point, executable or package
+    #[arg(long, value_name = "KIND,…", num_args = 0..=1, require_equals = true, default_missing_value = "executable,package", value_delimiter = ',', value_parser = unidentified::parse_kind)]
+    pub(super) fail_on_unidentified: Vec<UnidentifiedKind>,
     /// Suppress findings below this severity. A list such as high,critical keeps exactly those
     #[arg(short = 's', long, value_name = "SEVERITY", value_delimiter = ',', value_parser = severity)]
     pub(super) severity: Vec<SeverityRank>,
@@ -139,6 +144,18 @@ impl ScanArgs {
             [least] => severity < *least,
             listed => !listed.contains(&severity),
         }
+    }
+
+    /// Returns true if a CI gate is about the target's content, and not about its findings.
+    pub(super) const fn has_content_gate(&self) -> bool {
+        self.fail_on_secrets || !self.fail_on_unidentified.is_empty()
+    }
+
+    /// Returns true if a CI gate other than a policy needs complete vulnerability data.
+    pub(super) fn has_feed_gate(&self) -> bool {
+        self.fail_on.is_some()
+            || self.fail_on_kev
+            || self.fail_on_unidentified.contains(&UnidentifiedKind::Package)
     }
 
     pub(super) fn match_options(&self) -> MatchOptions {

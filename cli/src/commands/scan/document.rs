@@ -12,6 +12,7 @@ use kedge_api::kedge::signatures::ImageSignatures;
 use kedge_artifact::extras::{State, analyzer};
 use kedge_artifact::finding::Matches;
 use kedge_artifact::not_checked::{NotChecked, not_checked};
+use kedge_artifact::unidentified::unidentified;
 use kedge_policy::Evaluation;
 use serde::{Deserialize, Serialize};
 
@@ -45,6 +46,9 @@ pub(crate) struct ScanDocument {
     /// Gaps, one entry per kind. Absent in results of the first release.
     #[serde(default)]
     pub(crate) not_checked: Vec<api::NotChecked>,
+    /// Absent before release 0.21.
+    #[serde(default)]
+    pub(crate) unidentified: api::UnidentifiedSoftware,
     /// Number of development packages that were not checked.
     #[serde(default)]
     pub(crate) development_not_judged: usize,
@@ -154,6 +158,7 @@ impl ScanDocument {
             findings: matches.findings.iter().map(convert::finding).collect(),
             suppressed: matches.suppressed.iter().map(convert::suppressed).collect(),
             coverage: matches.coverage.iter().map(convert::coverage).collect(),
+            unidentified: convert::unidentified(&unidentified(sources.clone())),
             problems: sources.map(convert::problem).collect(),
             not_checked: convert::not_checked(&reported_gaps(gaps, matches)),
             development_not_judged: 0,

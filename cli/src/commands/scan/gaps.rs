@@ -96,6 +96,7 @@ pub(super) fn of_query(query: &Query<'_>, matches: &Matches, dataset: &Dataset) 
     if args.dev {
         gaps.extend(development_gaps(content));
     }
+    gaps.extend(super::unidentified::gaps(query, matches));
     gaps
 }
 

@@ -2,31 +2,36 @@
 
 use super::accepted::path_of;
 use super::render::Outcome;
-use super::{ScanArgs, document};
+use super::{ScanArgs, document, summary};
 use crate::exit::{Exit, Failure};
 use crate::{Session, text};
 use kedge_artifact::advisory::SeverityRank;
 use kedge_artifact::not_checked::{NotChecked, not_checked};
 use kedge_artifact::time::Timestamp;
+use kedge_artifact::unidentified::Unidentified;
 use kedge_policy::evaluation::FinalReason;
 use kedge_policy::{Action, Evaluation};
 
 /// The expiry that a hint proposes for an accepted gap.
 const PROPOSED_ACCEPTANCE_MS: i64 = 90 * 86_400_000;
 
-/// Applies the CI gates and returns the exit code.
+/// Applies the CI gates and returns the exit code. `rejected` fails `--fail-on-unidentified`.
 pub(super) fn apply(
     session: &Session,
     args: &ScanArgs,
     outcome: &Outcome<'_>,
+    rejected: &[Unidentified<'_>],
 ) -> Result<Exit, Failure> {
     let has_vulnerability_gate =
         args.fail_on.is_some() || args.fail_on_kev || args.fail_on_policy.is_some();
-    if !has_vulnerability_gate && !args.fail_on_secrets {
+    if !has_vulnerability_gate && !args.has_content_gate() {
         return Ok(Exit::Ok);
     }
 
-    let failed = failures(args, outcome);
+    let mut failed = failures(args, outcome);
+    if !rejected.is_empty() {
+        failed.push(format!("unidentified software: {}", summary::unidentified_names(rejected)));
+    }
     if !failed.is_empty() {
         session.ui.note(&format!("gate failed: {}", failed.join(", ")));
         return Ok(args.trivy.failed_gate());
@@ -105,12 +110,12 @@ fn relevant_gaps(args: &ScanArgs, outcome: &Outcome<'_>) -> Vec<NotChecked> {
         |policy: &Evaluation| policy.final_action_reason == FinalReason::PolicyEvaluation;
     let policy_gates = args.fail_on_policy.is_some() && outcome.policy.is_some_and(by_rules);
 
-    if args.fail_on.is_some() || args.fail_on_kev || policy_gates {
+    if args.has_feed_gate() || policy_gates {
         return outcome.gaps.open();
     }
 
-    // An unread file can hide a secret, but missing vulnerability data cannot.
-    let open = outcome.gaps.open_problems().filter(|_| args.fail_on_secrets);
+    // An unread file can hide a secret or an executable, but missing vulnerability data cannot.
+    let open = outcome.gaps.open_problems().filter(|_| args.has_content_gate());
     not_checked(open.filter(|gap| !outcome.matches.problems.contains(gap)))
 }
 

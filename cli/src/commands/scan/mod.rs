@@ -42,6 +42,7 @@ mod summary;
 pub(crate) mod target;
 pub(crate) mod trivy;
 mod trivyignore;
+mod unidentified;
 mod vex;
 mod waivers;
 
@@ -174,6 +175,7 @@ async fn conclude(
     let problems = gaps::problems(&matches, content);
     let gaps = Gaps::new(problems, evaluation.as_ref(), ignored, &unchanged.unwrap_or_default());
 
+    let rejected = unidentified::rejected(query, &matches);
     let planner = plan::Planner {
         args,
         content,
@@ -184,6 +186,7 @@ async fn conclude(
         gaps: &gaps,
         policy: policy.zip(evaluation.as_ref()),
         subject: &subject,
+        rejected: &rejected,
     };
     let plan = planner.run(session, advisories).await?;
 
@@ -202,7 +205,7 @@ async fn conclude(
     };
     write(session, &args.specs, &outcome)?;
     stale?;
-    gate::apply(session, args, &outcome)
+    gate::apply(session, args, &outcome, &rejected)
 }
 
 /// Writes each output, and prints to standard error the parts of the result that no output shows.
@@ -240,6 +243,9 @@ fn write(
     // Third-party formats cannot represent gaps, so print them to stderr.
     if !specs.iter().any(|spec| spec.format.shows_gaps()) {
         if let Some(line) = outcome.development_line() {
+            session.ui.note(&line);
+        }
+        for line in outcome.unidentified_lines() {
             session.ui.note(&line);
         }
         for line in outcome.gap_lines() {

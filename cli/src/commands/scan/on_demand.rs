@@ -71,7 +71,7 @@ pub(super) async fn find(
 
 fn demand(query: &Query<'_>) -> Demand {
     let args = query.args;
-    let has_gate = args.fail_on.is_some() || args.fail_on_kev || query.policy.is_some();
+    let has_gate = args.has_feed_gate() || query.policy.is_some();
 
     Demand {
         is_gated: has_gate || args.fetch_nvd || !args.severity.is_empty(),

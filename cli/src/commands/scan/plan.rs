@@ -8,12 +8,14 @@ use super::gaps::Gaps;
 use super::policy::Subject;
 use super::render::ScanFormat;
 use super::target::Content;
+use super::unidentified::as_gap;
 use super::waivers::ScanWaivers;
 use crate::exit::Failure;
 use crate::{Session, text};
 use kedge_api::kedge::fix_plan::FixPlan;
 use kedge_artifact::finding::{Finding, Matches};
 use kedge_artifact::sbom::Sbom;
+use kedge_artifact::unidentified::{Unidentified, UnidentifiedKind};
 use kedge_assess::Adjustments;
 use kedge_matcher::MatchOptions;
 use kedge_plan::{Asset, BaseCandidate, Checks, CurrentBase, PolicyCheck, Prediction, Threshold};
@@ -31,6 +33,8 @@ pub(super) struct Planner<'a> {
     pub(super) gaps: &'a Gaps,
     pub(super) policy: Option<(&'a Policy, &'a Evaluation)>,
     pub(super) subject: &'a Subject<'a>,
+    /// The software that fails `--fail-on-unidentified`.
+    pub(super) rejected: &'a [Unidentified<'a>],
 }
 
 /// Fails if a plan is requested that no output can show.
@@ -75,7 +79,18 @@ impl Planner<'_> {
     }
 
     fn compute(&self, advisories: &Advisories<'_>) -> FixPlan {
-        let Self { args, content, bases, options, waivers, matches, gaps, policy, subject } = *self;
+        let Self {
+            args,
+            content,
+            bases,
+            options,
+            waivers,
+            matches,
+            gaps,
+            policy,
+            subject,
+            rejected,
+        } = *self;
         let adjustments = Adjustments { waivers: Some(&waivers), ..options.into() };
         let find = |sbom: &Sbom| advisories.finder().find(sbom, adjustments);
         let evaluate = |prediction: &Prediction<'_>| {
@@ -101,7 +116,11 @@ impl Planner<'_> {
             .collect();
         let noun = if content.kind == "sbom" { "SBOM" } else { content.kind };
         let (name, sbom) = (content.name.as_str(), &content.sbom);
-        let problems = &content.notes;
+
+        // No upgrade identifies software, so the plan must not predict that the gate passes.
+        let unidentified = rejected.iter().map(|item| as_gap(item.problem));
+        let problems: &Vec<_> = &content.notes.iter().cloned().chain(unidentified).collect();
+
         let asset = Asset { name, noun, sbom, matches, problems, base, candidates: &candidates };
         let secrets = args.fail_on_secrets.then(|| secrets(content)).flatten();
         let threshold = Threshold {
@@ -109,7 +128,10 @@ impl Planner<'_> {
             known_exploited: args.fail_on_kev,
             secret_count: secrets.map_or(0, |found| found.len()),
         };
-        let accepts_gap = &|code: &str| args.accepted.accepts(code) || gaps.excuses(code);
+        let accepts_gap = &|code: &str| {
+            UnidentifiedKind::of_code(code).is_none()
+                && (args.accepted.accepts(code) || gaps.excuses(code))
+        };
         let checks = Checks { find: &find, policy, threshold, accepts_gap };
         let mut plan = kedge_plan::plan(&asset, &checks);
         // Markdown output has only the plan, so the plan repeats this remark of the table.

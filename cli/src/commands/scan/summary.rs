@@ -8,6 +8,7 @@ use super::render::{Outcome, totals};
 use crate::text::count;
 use kedge_artifact::advisory::SeverityRank;
 use kedge_artifact::finding::Suppressed;
+use kedge_artifact::unidentified::{Unidentified, UnidentifiedKind, unidentified};
 use kedge_layers::tree::PATHS_EXCLUDED;
 use kedge_matcher::{GO_BY_VERSION, KERNEL_HEADERS_SUPPRESSED, OS_BY_NVD};
 
@@ -49,6 +50,14 @@ fn listed(items: Vec<String>) -> String {
     }
 }
 
+pub(super) fn unidentified_names(items: &[Unidentified<'_>]) -> String {
+    let name = |item: &Unidentified<'_>| match item.kind {
+        UnidentifiedKind::EntryPoint => format!("{} (entry point)", item.name),
+        UnidentifiedKind::Executable | UnidentifiedKind::Package => item.name.to_owned(),
+    };
+    listed(items.iter().map(name).collect())
+}
+
 impl Outcome<'_> {
     /// `names_files` is for the formats whose rows do not show a finding's file.
     pub(super) fn summary(&self, names_files: bool) -> Vec<String> {
@@ -73,6 +82,7 @@ impl Outcome<'_> {
         lines.extend(
             problems.filter(|it| REMARKS.contains(&&*it.code)).map(|it| it.message.clone()),
         );
+        lines.extend(self.unidentified_lines());
         lines.extend(self.gap_lines());
         lines
     }
@@ -147,6 +157,21 @@ impl Outcome<'_> {
         });
         let reasons = listed(reasons.collect());
         (total > 0).then(|| format!("{total} suppressed (--show-suppressed lists them): {reasons}"))
+    }
+
+    pub(super) fn unidentified_lines(&self) -> Vec<String> {
+        let items = unidentified(super::gaps::problems(self.matches, self.content));
+        let groups = group_by(items, |item| item.kind == UnidentifiedKind::Package);
+
+        let lines = groups.into_iter().map(|(is_package, items)| {
+            let subject = if is_package {
+                count(items.len(), "package") + " whose name is in no feed"
+            } else {
+                count(items.len(), "executable") + " that no package accounts for"
+            };
+            format!("UNIDENTIFIED: {subject}: {}", unidentified_names(&items))
+        });
+        lines.collect()
     }
 
     /// Returns one paragraph for each cause, with its places.

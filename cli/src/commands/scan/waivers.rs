@@ -10,6 +10,7 @@ use kedge_api::kedge::findings::convert::fix_word;
 use kedge_artifact::advisory::FixState;
 use kedge_artifact::finding::{Finding, Matches, Suppressed};
 use kedge_artifact::sbom::Sbom;
+use kedge_artifact::unidentified::UnidentifiedKind;
 use kedge_assess::{PartlyClosed, Waivers};
 
 #[derive(Clone, Copy)]
@@ -52,8 +53,9 @@ impl ScanWaivers<'_> {
 
     /// Warns about the entries of ignore files that match no finding or gap.
     pub(super) fn check_use(&self, session: &Session, content: &Content, matches: &Matches) {
-        let gaps: Vec<_> =
-            super::gaps::problems(matches, content).filter(|it| it.is_gap()).collect();
+        let gaps: Vec<_> = super::gaps::problems(matches, content)
+            .filter(|it| it.is_gap() || UnidentifiedKind::of_code(&it.code).is_some())
+            .collect();
         for file in self.files {
             file.check_use(session, &content.sbom, matches);
             file.check_gap_use(session, &gaps);

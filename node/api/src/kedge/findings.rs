@@ -126,6 +126,32 @@ pub struct ImageFindings {
     /// Gaps, one entry per kind. Everything that is not listed here was checked.
     #[serde(default)]
     pub not_checked: Vec<NotChecked>,
+    #[serde(default)]
+    pub unidentified: UnidentifiedSoftware,
+}
+
+/// Software that no advisory can match. It is not a gap.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
+pub struct UnidentifiedSoftware {
+    /// Executables that no package accounts for, including the entry point.
+    pub executable_count: u64,
+    /// Packages whose guessed name is in no feed.
+    pub package_count: u64,
+    /// The entry point, then the other executables, then the packages.
+    pub items: Vec<UnidentifiedItem>,
+}
+
+/// An unidentified executable or package.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
+pub struct UnidentifiedItem {
+    /// `entry_point`, `executable` or `package`.
+    pub kind: String,
+    /// The path of an executable, or `NAME@VERSION` of a package.
+    pub name: String,
+    /// Empty for a package without a location.
+    pub path: String,
 }
 
 /// A vulnerability in a package.

@@ -1,6 +1,6 @@
 //! Uploads on the Assets page, and the page of an uploaded SBOM.
 
-use super::{MARKUP, assert_is_page, links, start_node};
+use super::{MARKUP, assert_is_page, links, node_with_image, start_node};
 use crate::imports::sbom;
 use kedge_testkit::node::{Client, TestNode, TestResponse};
 use reqwest::StatusCode;
@@ -114,4 +114,25 @@ async fn selected_assets_are_deleted_and_the_filter_is_kept() {
     let deleted = node.admin.submit(list, &[("action", "delete"), ("row", id)]).await;
     assert_eq!(deleted.headers["location"], "/console/assets?done=deleted&kind=sbom");
     assert!(!page(&node, list).await.contains(id));
+}
+
+#[tokio::test]
+async fn unidentified_software_is_counted_and_named_with_the_entry_point_first() {
+    let (node, _registry, digest) = node_with_image().await;
+    let text = page(&node, &format!("/console/images/{digest}")).await;
+    assert!(!text.contains("Unidentified software"), "{text}");
+
+    let remark = |code: &str, place: &str| json!({"code": code, "severity": "info", "place": place, "message": "m"});
+    let tools =
+        (0..120).map(|index| remark("executable_unidentified", &format!("/bin/{MARKUP}{index}")));
+    let mut document = node.admin.get(&format!("/v2/images/{digest}/sboms/native-json")).await.ok();
+    document["problems"] =
+        tools.chain([remark("entry_point_unidentified", "/srv/daemon")]).collect();
+    let path = uploaded_path(&upload(&node.admin, "app", "1", &document.to_string()).await);
+
+    let text = page(&node, &path).await;
+    let (_, card) = text.split_once("Unidentified software").unwrap();
+    assert!(card.contains("121 executables"), "{card}");
+    assert!(card.split("</li>").next().unwrap().contains("daemon"), "{card}");
+    assert!(card.contains("The first 100 are shown"), "{card}");
 }

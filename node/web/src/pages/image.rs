@@ -28,7 +28,7 @@ use crate::client::Client;
 use crate::form::Form;
 use crate::limits::ROWS_MAX;
 use crate::page::{Content, PageError, Pagination, Visit, if_allowed};
-use crate::pages::{archive, fix_plan};
+use crate::pages::{archive, fix_plan, unidentified};
 use futures::join;
 use header::head;
 use http::StatusCode;
@@ -101,16 +101,19 @@ pub(crate) async fn plan(visit: Visit) -> Content {
         return Ok(head);
     }
     let query = FixPlanQuery { tag: visit.query_text("tag"), policy_id: None };
-    let (plan, analyzers) = join!(
+    let (plan, analyzers, matches) = join!(
         visit.client.call(GetImageFixPlan { image_digest: digest(&visit), query }),
         visit.client.call(GetImageAnalyzers { image_digest: digest(&visit) }),
+        visit
+            .client
+            .call(GetImageFindings { query: unidentified::query(), ..all_findings(&visit) }),
     );
     let analyzers = match analyzers {
         Ok(analyzers) => context! { results => Serde(analyzers) },
         Err(error) => context! { problem => error.value() },
     };
     let plan = fix_plan::section(&visit, &image.image_digest.to_string(), plan).await;
-    Ok(context! { analyzers, fix => plan, ..head })
+    Ok(context! { analyzers, fix => plan, unidentified => unidentified::card(matches), ..head })
 }
 
 pub(crate) async fn workloads(visit: Visit) -> Content {

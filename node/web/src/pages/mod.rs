@@ -33,6 +33,7 @@ pub(crate) mod start;
 pub(crate) mod system;
 pub(crate) mod teams;
 pub(crate) mod triage_settings;
+mod unidentified;
 pub(crate) mod vulnerabilities;
 pub(crate) mod waivers;
 pub(crate) mod workloads;

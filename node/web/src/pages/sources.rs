@@ -5,7 +5,7 @@ use crate::form::Form;
 use crate::limits::ROWS_MAX;
 use crate::page::{Content, PageError, Pagination, Visit, if_allowed};
 use crate::pages::findings::{self, Parameters};
-use crate::pages::fix_plan;
+use crate::pages::{fix_plan, unidentified};
 use crate::severity::Counts;
 use futures::join;
 use kedge_api::anchore::imports::SourceImportMetadata;
@@ -14,6 +14,7 @@ use kedge_api::anchore::sources::{
     GetSourceSbomNativeJson, GetSourceVulnerabilities, SourceVulnerabilitiesQuery,
 };
 use kedge_api::anchore::vulnerabilities::NOT_CHECKED;
+use kedge_api::kedge::findings::GetSourceFindings;
 use kedge_api::kedge::fix_plan::{GetSourceFixPlan, SourceFixPlanQuery};
 use kedge_api::kedge::imports::ImportSource;
 use kedge_api::kedge::sources::ListSourceVerdicts;
@@ -44,7 +45,7 @@ pub(crate) async fn one(visit: Visit) -> Content {
         query: SourceVulnerabilitiesQuery::default(),
     };
     let query = CheckSourceQuery { policy_id: None, kedge_allow_incomplete: Some(true) };
-    let (source, found, evaluation, history, sbom, counted, plan) = join!(
+    let (source, found, evaluation, history, sbom, counted, plan, matches) = join!(
         visit.client.call(GetSource { source_id: id() }),
         visit.client.call(found),
         visit.client.call(GetSourcePolicyCheck { source_id: id(), query }),
@@ -54,6 +55,7 @@ pub(crate) async fn one(visit: Visit) -> Content {
         visit
             .client
             .call(GetSourceFixPlan { source_id: id(), query: SourceFixPlanQuery::default() }),
+        visit.client.call(GetSourceFindings { source_id: id(), query: unidentified::query() }),
     );
     // An SBOM that is too large to list must not hide the findings or the Delete button.
     let packages = match sbom {
@@ -72,6 +74,7 @@ pub(crate) async fn one(visit: Visit) -> Content {
     let fix = fix_plan::section(&visit, &id(), plan).await;
     Ok(context! {
         fix,
+        unidentified => unidentified::card(matches),
         source => Serde(source?),
         bar => counts.bar(),
         more => total - rows.len(),

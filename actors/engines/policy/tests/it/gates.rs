@@ -164,6 +164,7 @@ const ROWS: &[Row] = &[
         Params("ancestor_tag=alpine:3"),
     ),
     ("ancestry", "no_ancestors_analyzed", "", Other(with_ancestors)),
+    ("kedge_analysis", "unidentified", "", Params("kinds=package")),
     ("kedge_analysis", "degraded", "", Other(|image| image.sbom.problems.clear())),
     (
         "image_source_drift",
@@ -307,6 +308,9 @@ pub(crate) fn made_for(gate: &str, trigger: &str) -> Image {
         }
         ("stig", "no_stig_evaluations_available") => image.stigs = Some(Vec::new()),
         ("stig", _) => image.stigs = Some(vec![Timestamp(0)]),
+        ("kedge_analysis", "unidentified") => {
+            image.sbom.problems = vec![Problem::info("executable_unidentified", "/a", "")];
+        }
         ("kedge_analysis", _) => {
             image.sbom.problems = vec![Problem::degraded("file_not_read", "/a", "bad bytes")];
         }

@@ -20,5 +20,6 @@ mod reference;
 mod sboms;
 mod signatures;
 mod triggers;
+mod unidentified;
 mod verdicts;
 mod warn_until;

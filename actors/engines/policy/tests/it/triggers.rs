@@ -18,6 +18,7 @@ const CASES: &[Case] = &[
     ("always", "always", "", &["Unconditional trigger match"]),
     // kedge_analysis: see `a_degraded_analysis_can_be_gated_on`
     ("kedge_analysis", "degraded", "", &[]),
+    ("kedge_analysis", "unidentified", "", &[]),
     // dockerfile
     (
         "dockerfile",

@@ -5,6 +5,7 @@ use kedge_artifact::advisory::{Epss, FixState, Kev, Severity, SeverityScheme};
 use kedge_artifact::finding::{Coverage, Finding, MatchRule, Suppressed};
 use kedge_artifact::not_checked::NotChecked;
 use kedge_artifact::problem::{Problem, ProblemSeverity};
+use kedge_artifact::unidentified::{Unidentified, UnidentifiedKind};
 
 /// Converts a finding.
 #[must_use]
@@ -119,6 +120,22 @@ pub fn problem(problem: &Problem) -> api::Problem {
 #[must_use]
 pub fn not_checked(gaps: &[NotChecked]) -> Vec<api::NotChecked> {
     gaps.iter().map(api::NotChecked::from).collect()
+}
+
+#[must_use]
+pub fn unidentified(items: &[Unidentified<'_>]) -> api::UnidentifiedSoftware {
+    let package_count = items.iter().filter(|item| item.kind == UnidentifiedKind::Package).count();
+    let convert = |item: &Unidentified<'_>| api::UnidentifiedItem {
+        kind: item.kind.as_str().to_owned(),
+        name: item.name.to_owned(),
+        path: item.path.to_owned(),
+    };
+
+    api::UnidentifiedSoftware {
+        executable_count: (items.len() - package_count) as u64,
+        package_count: package_count as u64,
+        items: items.iter().map(convert).collect(),
+    }
 }
 
 /// Returns the name of a fix state in the API.

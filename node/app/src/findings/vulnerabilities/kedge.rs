@@ -21,6 +21,7 @@ use kedge_artifact::digest::Digest;
 use kedge_artifact::finding::{Finding, Matches, Reason, ReasonKind};
 use kedge_artifact::not_checked::not_checked;
 use kedge_artifact::sbom::Sbom;
+use kedge_artifact::unidentified::unidentified;
 use kedge_artifact::vex::ATTACHED_VEX_NOT_APPLIED;
 use kedge_model::asset::StoredAsset;
 use std::sync::Arc;
@@ -177,5 +178,6 @@ fn to_findings(
         coverage: matches.coverage.iter().map(convert::coverage).collect(),
         problems: problems().map(convert::problem).collect(),
         not_checked: convert::not_checked(&not_checked(&matches.gaps(sbom))),
+        unidentified: convert::unidentified(&unidentified(problems())),
     }
 }
