@@ -11,6 +11,9 @@ pub const ENTRY_POINT_UNIDENTIFIED: &str = "entry_point_unidentified";
 /// Code of the remark that no package accounts for another executable.
 pub const EXECUTABLE_UNIDENTIFIED: &str = "executable_unidentified";
 
+/// Code of the remark that more executables are unidentified than the SBOM lists.
+pub const EXECUTABLES_CUT: &str = "executables_cut";
+
 /// Code of the remark that a package was looked up only under names that no feed contains.
 pub const PRODUCT_UNKNOWN: &str = "product_unknown";
 

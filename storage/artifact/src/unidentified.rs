@@ -3,7 +3,8 @@
 //! No advisory can match such software. It is not a gap, because it is often the user's own.
 
 use crate::problem::{
-    ENTRY_POINT_UNIDENTIFIED, EXECUTABLE_UNIDENTIFIED, PRODUCT_UNKNOWN, Problem, SBOM_FOREIGN,
+    ENTRY_POINT_UNIDENTIFIED, EXECUTABLE_UNIDENTIFIED, EXECUTABLES_CUT, PRODUCT_UNKNOWN, Problem,
+    SBOM_FOREIGN,
 };
 
 /// Code of the matcher's report that it has omitted problems.
@@ -57,7 +58,8 @@ impl UnidentifiedKind {
     #[must_use]
     pub fn is_hidden_by(self, remark: &Problem) -> bool {
         match self {
-            Self::EntryPoint | Self::Executable => remark.code == SBOM_FOREIGN,
+            Self::EntryPoint => remark.code == SBOM_FOREIGN,
+            Self::Executable => remark.code == SBOM_FOREIGN || remark.code == EXECUTABLES_CUT,
             Self::Package => remark.code == PROBLEMS_TRUNCATED,
         }
     }
@@ -103,6 +105,14 @@ pub fn unidentified<'a>(problems: impl IntoIterator<Item = &'a Problem>) -> Vec<
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_truncated_list_hides_executables_but_not_the_entry_point() {
+        let remark = Problem::info(EXECUTABLES_CUT, "", "");
+
+        assert!(UnidentifiedKind::Executable.is_hidden_by(&remark));
+        assert!(!UnidentifiedKind::EntryPoint.is_hidden_by(&remark));
+    }
 
     #[test]
     fn the_entry_point_comes_first_and_counts_once() {

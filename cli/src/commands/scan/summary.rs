@@ -13,7 +13,8 @@ use kedge_layers::tree::PATHS_EXCLUDED;
 use kedge_matcher::{GO_BY_VERSION, KERNEL_HEADERS_SUPPRESSED, OS_BY_NVD};
 
 /// Problem codes that are not gaps but are still shown.
-const REMARKS: [&str; 8] = [
+const REMARKS: [&str; 9] = [
+    kedge_artifact::problem::EXECUTABLES_CUT,
     PATHS_EXCLUDED,
     kedge_layers::test_data::DEVELOPMENT_DIRECTORIES,
     kedge_catalogers::REQUIREMENTS_INCOMPLETE,
