@@ -27,8 +27,7 @@ pub enum Role {
     Manifest(PackageKind, LockPlace),
     /// Lists all dependencies of a project.
     LockFile(PackageKind),
-    /// The loader of Yarn Plug'n'Play. The packages stay in archives, and only the lock file names
-    /// them.
+    /// The loader of Yarn Plug'n'Play. It lists the packages, which stay in Yarn's cache.
     PackageLoader,
     /// Lists the packages of an operating system.
     PackageDatabase,
@@ -110,7 +109,7 @@ pub static EVIDENCE: &[Evidence] = {
         ]),
         unsupported_lock(K::Npm, &["bun.lockb"],
             "run `bun install --save-text-lockfile --frozen-lockfile --lockfile-only`"),
-        other(Role::PackageLoader, &[".pnp.cjs", ".pnp.js"],
+        other(Role::PackageLoader, crate::node::pnp::FILES,
             "add `--catalogers +declared` to read the project's yarn.lock"),
 
         manifest(K::Python, Beside, &["pyproject.toml"], "run `uv lock`, `poetry lock` or `pdm lock`"),

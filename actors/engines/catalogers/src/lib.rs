@@ -118,7 +118,7 @@ pub struct CatalogResult {
     /// archive members into `locations` (path `a.war!b.jar`, layer `None`); empty `locations` means
     /// the captured file itself.
     pub packages: Vec<Package>,
-    /// File lists of OS packages, for ownership.
+    /// File lists of packages, for ownership.
     pub owned: Vec<OwnedFiles>,
     /// The distribution, if the file is os-release or a similar release file.
     pub distro: Option<Distro>,
@@ -139,6 +139,8 @@ pub struct CatalogResult {
     pub declaration: Option<Box<Declaration>>,
     /// Data for separating development dependencies from runtime dependencies.
     pub purpose: Option<Box<Purpose>>,
+    /// True for an ELF program, as opposed to a shared library or a script.
+    pub is_executable: bool,
 }
 
 pub use python::handwritten::REQUIREMENTS_INCOMPLETE;
@@ -238,7 +240,7 @@ pub struct OwnedLicenses {
     pub licenses: Vec<String>,
 }
 
-/// The files that one OS package owns.
+/// The files that one package owns.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OwnedFiles {
     pub kind: PackageKind,
@@ -349,6 +351,7 @@ pub const CATALOGERS: &[Cataloger] = &[
     node::CATALOGER,
     node::npm::CATALOGER,
     node::yarn::CATALOGER,
+    node::pnp::CATALOGER,
     node::pnpm::CATALOGER,
     node::bun::CATALOGER,
     node::deno::CATALOGER,
@@ -463,4 +466,4 @@ pub fn version() -> String {
 }
 
 /// Incremented when a change to layer reading or to the squash changes the output.
-pub const FACTS_VERSION: u32 = 12;
+pub const FACTS_VERSION: u32 = 13;

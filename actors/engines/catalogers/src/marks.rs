@@ -9,6 +9,9 @@ const LINE_BYTES_MAX: usize = 128;
 /// Maximum length of the first key in a list of fields: `Metadata-Version:`, `PRETTY_NAME=`.
 const KEY_BYTES_MAX: usize = 40;
 
+/// Bytes searched for the first checksum of Python's `RECORD`, which follows a path.
+const RECORD_START_BYTES: usize = 512;
+
 /// Prefix of a gemspec.
 const RUBY: &[u8] = b"# -*- encoding";
 
@@ -29,7 +32,11 @@ pub fn may_be_metadata(bytes: &[u8]) -> bool {
         return !text.starts_with(SOURCE_MAP);
     }
     let is_line = text.len() <= LINE_BYTES_MAX && std::str::from_utf8(text).is_ok();
-    is_line || text.starts_with(RUBY) || begins_with_field(text)
+    is_line || text.starts_with(RUBY) || begins_with_field(text) || is_python_record(text)
+}
+
+fn is_python_record(text: &[u8]) -> bool {
+    memchr::memmem::find(&text[..text.len().min(RECORD_START_BYTES)], b",sha256=").is_some()
 }
 
 fn begins_with_field(text: &[u8]) -> bool {
@@ -57,6 +64,7 @@ mod tests {
             "# -*- encoding: utf-8 -*-\n# stub: rake",
             "SQLite format 3\0",
             "RpmP",
+            "six.py,sha256=TOOf,34549",
         ] {
             assert!(may_be_metadata(format!("{text}{long}").as_bytes()), "{text}");
         }

@@ -2,14 +2,19 @@
 //!
 //! Source: System V ABI, chapters 4 and 5 (ELF header, section header, program header).
 
-use super::limits::{NOTE_SEGMENTS_MAX, NOTES_BYTES_MAX, SECTION_TABLE_BYTES_MAX};
+use super::limits::{
+    NOTE_SEGMENTS_MAX, NOTES_BYTES_MAX, PROGRAM_TABLE_BYTES_MAX, SECTION_TABLE_BYTES_MAX,
+};
 use super::memory::Part;
 use crate::octets::{Order, slice, u16_at, u32_at, u64_at};
 use std::ops::Range;
 
 const MAGIC: &[u8] = b"\x7fELF";
-const SEGMENT_LOAD: u32 = 1;
-const SEGMENT_NOTE: u32 = 4;
+const TYPE_EXECUTABLE: u16 = 2;
+const TYPE_SHARED: u16 = 3;
+pub(super) const SEGMENT_LOAD: u32 = 1;
+pub(super) const SEGMENT_INTERPRETER: u32 = 3;
+pub(super) const SEGMENT_NOTE: u32 = 4;
 /// Flag of a writable segment (`PF_W`).
 const FLAG_WRITE: u32 = 2;
 /// Section without bytes in the file (`SHT_NOBITS`).
@@ -21,6 +26,8 @@ pub(crate) struct Elf {
     pub(super) order: Order,
     /// 64-bit layout.
     pub(super) wide: bool,
+    file_type: u16,
+    has_entry: bool,
     /// Index of the section name string table.
     names_index: u16,
     /// File offset, entry size and count of the section headers; all zero if stripped.
@@ -33,6 +40,12 @@ struct Table {
     offset: u64,
     entry_bytes: u16,
     count: u16,
+}
+
+/// A section that has bytes in the file.
+pub(super) struct Section<'a> {
+    pub(super) name: &'a [u8],
+    pub(super) bytes: u64,
 }
 
 impl Elf {
@@ -64,7 +77,36 @@ impl Elf {
             count: half(3)?,
         };
         let names_index = half(4)?;
-        Some(Self { order, wide, names_index, section_table, program_table })
+        let file_type = u16_at(head, 16, order)?;
+        let has_entry = word(head, 24, order, wide)? != 0;
+        Some(Self { order, wide, file_type, has_entry, names_index, section_table, program_table })
+    }
+
+    pub(super) fn is_fixed_executable(&self) -> bool {
+        self.file_type == TYPE_EXECUTABLE
+    }
+
+    /// Returns true for a position-independent executable, and for some shared libraries.
+    pub(super) fn is_shared_with_entry(&self) -> bool {
+        self.file_type == TYPE_SHARED && self.has_entry
+    }
+
+    /// Returns the sections in `table`, if their names are in `window`, which is at offset `base`.
+    pub(super) fn sections<'a>(
+        &self,
+        table: &[u8],
+        base: u64,
+        window: &'a [u8],
+    ) -> Option<Vec<Section<'a>>> {
+        let entries = table.chunks_exact(usize::from(self.section_table.entry_bytes).max(1));
+        let (offset, bytes) = self.extent(entries.clone().nth(self.names_index.into())?)?;
+        let names = slice(window, offset.checked_sub(base)?, bytes)?;
+
+        let section = |entry: &[u8]| {
+            let rest = names.get(u32_at(entry, 0, self.order)? as usize..)?;
+            Some(Section { name: &rest[..memchr::memchr(0, rest)?], bytes: self.extent(entry)?.1 })
+        };
+        Some(entries.filter_map(section).collect())
     }
 
     /// Returns the content of the first section called `name`. `file` is the whole file.
@@ -84,25 +126,23 @@ impl Elf {
 
     /// Returns the content of the section with the header `entry`.
     fn body<'a>(&self, file: &'a [u8], entry: &[u8]) -> Option<&'a [u8]> {
+        let (offset, bytes) = self.extent(entry)?;
+        slice(file, offset, bytes)
+    }
+
+    /// Returns the file offset and size of the section with the header `entry`.
+    fn extent(&self, entry: &[u8]) -> Option<(u64, u64)> {
         let (offset_at, size_at) = if self.wide { (24, 32) } else { (16, 20) };
         let has_bytes = u32_at(entry, 4, self.order)? != SECTION_NO_BITS;
         let field = |at| word(entry, at, self.order, self.wide);
-        if has_bytes { slice(file, field(offset_at)?, field(size_at)?) } else { None }
+        if has_bytes { Some((field(offset_at)?, field(size_at)?)) } else { None }
     }
 
     /// Returns the file ranges of the note segments, limited in number and size.
     pub(super) fn notes(&self, head: &[u8]) -> Vec<Range<u64>> {
-        let Table { offset, entry_bytes, count } = self.program_table;
-        let fields = if self.wide { (8, 32) } else { (4, 16) };
-        let range = |index: u64| {
-            let at = offset.checked_add(index.checked_mul(entry_bytes.into())?)?;
-            let entry = slice(head, at, entry_bytes.into())?;
-            let field = |at| word(entry, at, self.order, self.wide);
-            let (start, bytes) = (field(fields.0)?, field(fields.1)?);
-            let wanted = u32_at(entry, 0, self.order)? == SEGMENT_NOTE && bytes <= NOTES_BYTES_MAX;
-            wanted.then_some(start..start.checked_add(bytes)?)
-        };
-        (0..count.into()).filter_map(range).take(NOTE_SEGMENTS_MAX).collect()
+        let notes = self.segments_in_head(head, SEGMENT_NOTE);
+        let notes = notes.filter(|note| note.bytes <= NOTES_BYTES_MAX);
+        notes.map(|note| note.offset..note.end()).take(NOTE_SEGMENTS_MAX).collect()
     }
 
     /// Returns the offset and size of the section headers, or `None` if there are none or too many.
@@ -126,24 +166,37 @@ impl Elf {
 
     /// Returns the loadable segments, given the first bytes of the file.
     pub(super) fn parts(&self, head: &[u8]) -> Vec<Part> {
-        let flags_at = if self.wide { 4 } else { 24 };
-        let part = |(entry, offset, address, bytes): (&[u8], u64, u64, u64)| {
-            let flags = u32_at(entry, flags_at, self.order).unwrap_or(0);
-            Part { address, offset, bytes, is_data: flags & FLAG_WRITE != 0 }
-        };
-        self.loads(head).map(part).collect()
+        self.segments_in_head(head, SEGMENT_LOAD).collect()
     }
 
-    /// Yields the header, file offset, address and file size of each loadable segment.
-    fn loads<'a>(&'a self, head: &'a [u8]) -> impl Iterator<Item = (&'a [u8], u64, u64, u64)> + 'a {
+    fn segments_in_head(&self, head: &[u8], wanted: u32) -> impl Iterator<Item = Part> {
+        let start = usize::try_from(self.program_table.offset).unwrap_or(usize::MAX);
+        let segments = self.segments(head.get(start..).unwrap_or_default());
+        segments.filter_map(move |(kind, part)| (kind == wanted).then_some(part))
+    }
+
+    /// Returns the file range of the program headers, limited in size.
+    pub(super) fn program_table(&self) -> Option<Range<u64>> {
         let Table { offset, entry_bytes, count } = self.program_table;
-        let fields = if self.wide { (8, 16, 32) } else { (4, 8, 16) };
-        (0..u64::from(count)).filter_map(move |index| {
-            let at = offset.checked_add(index * u64::from(entry_bytes))?;
-            let entry = slice(head, at, u64::from(entry_bytes))?;
+        let bytes = (u64::from(entry_bytes) * u64::from(count)).min(PROGRAM_TABLE_BYTES_MAX);
+        Some(offset..offset.checked_add(bytes)?)
+    }
+
+    /// Yields the type and location of each segment. `table` starts with the program headers.
+    pub(super) fn segments(&self, table: &[u8]) -> impl Iterator<Item = (u32, Part)> {
+        let (flags_at, offset_at, address_at, size_at) =
+            if self.wide { (4, 8, 16, 32) } else { (24, 4, 8, 16) };
+        let entries = table.chunks_exact(usize::from(self.program_table.entry_bytes).max(1));
+
+        entries.take(self.program_table.count.into()).filter_map(move |entry| {
             let field = |at| word(entry, at, self.order, self.wide);
-            let is_loaded = u32_at(entry, 0, self.order) == Some(SEGMENT_LOAD);
-            is_loaded.then_some((entry, field(fields.0)?, field(fields.1)?, field(fields.2)?))
+            let part = Part {
+                address: field(address_at)?,
+                offset: field(offset_at)?,
+                bytes: field(size_at)?,
+                is_data: u32_at(entry, flags_at, self.order)? & FLAG_WRITE != 0,
+            };
+            Some((u32_at(entry, 0, self.order)?, part))
         })
     }
 }

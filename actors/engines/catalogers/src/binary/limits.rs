@@ -48,7 +48,8 @@ pub(super) const GO_MODULE_FUNCTIONS_MAX: usize = 20_000;
 pub(super) const AUDIT_JSON_BYTES_MAX: usize = 8 << 20;
 
 /// Bytes before an ELF section table that are searched for section names, which take about 400.
-pub(super) const SECTION_NAMES_BYTES: u64 = 2 << 10;
+/// `patchelf` leaves the old table and up to a page of padding in between.
+pub(super) const SECTION_NAMES_BYTES: u64 = 8 << 10;
 
 /// Crates per dependency list.
 pub(super) const AUDIT_CRATES_MAX: usize = 20_000;
@@ -114,3 +115,38 @@ pub(super) const PRODUCT_INFO_BYTES_MAX: usize = 8 << 10;
 
 /// UTF-16 code units per string in the version resource.
 pub(super) const PRODUCT_TEXT_UNITS_MAX: usize = 200;
+
+/// Size of the ELF program headers that are searched for embedded applications: 146 segments.
+/// Linkers write about 15.
+pub(super) const PROGRAM_TABLE_BYTES_MAX: u64 = 8 << 10;
+
+/// Length of a bundler's marker with its context. The longest is 40 bytes.
+pub(super) const MARKER_BYTES_MAX: usize = 64;
+
+/// Bytes searched for UPX's header, which follows a few program headers.
+pub(super) const UPX_HEADER_BYTES: usize = 1 << 10;
+
+/// Bytes searched at the start of a writable segment. .NET and GraalVM put their variables in the
+/// first 200 KB.
+pub(super) const VARIABLES_BYTES_MAX: u64 = 1 << 20;
+
+/// Smallest read-only segment that is searched. Python's standard library alone takes 4 MB.
+pub(super) const CONSTANTS_BYTES_MIN: u64 = 2 << 20;
+
+/// Bytes searched at each end of a read-only segment. Nuitka's strings are next to its payload.
+pub(super) const CONSTANTS_EDGE_BYTES: u64 = 256 << 10;
+
+/// Possible package lists that are buffered per binary and format. Normally there is one.
+pub(super) const EMBEDDED_CANDIDATES_MAX: usize = 4;
+
+/// Bytes read of a .NET bundle's header, enough for the longest ID.
+pub(super) const BUNDLE_HEADER_BYTES: u64 = 512;
+
+/// Size of the `deps.json` in a .NET bundle. A package takes about 1 KB.
+pub(super) const BUNDLE_TEXT_BYTES_MAX: u64 = 8 << 20;
+
+/// Compressed size of GraalVM's SBOM. Oracle's example with class-level metadata has 1.1 MB.
+pub(super) const NATIVE_SBOM_GZIP_BYTES_MAX: u64 = 4 << 20;
+
+/// Decompressed size of GraalVM's SBOM. The same example has 13.7 MB.
+pub(super) const NATIVE_SBOM_BYTES_MAX: u64 = 32 << 20;

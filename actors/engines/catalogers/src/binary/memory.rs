@@ -17,6 +17,13 @@ pub(super) struct Part {
     pub(super) is_data: bool,
 }
 
+impl Part {
+    /// Returns the file offset after the last byte.
+    pub(super) fn end(&self) -> u64 {
+        self.offset.saturating_add(self.bytes)
+    }
+}
+
 /// The memory layout of a binary.
 pub(super) struct Memory {
     pub(super) order: Order,

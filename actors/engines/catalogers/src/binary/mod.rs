@@ -4,7 +4,8 @@
 //! The layer walk feeds [`BinaryScanner`] every file that [`wants`] accepts. A file that does not
 //! start like an ELF, PE or Mach-O binary is dropped immediately, unless it is a script that a
 //! classifier reads. `scan` drives the search, `golang`, `rust` and `notes` parse its matches, and
-//! `classify` and `product` search the same stream independently.
+//! `classify` and `product` search the same stream independently. `embedded` finds bundled
+//! applications.
 //!
 //! No file is buffered whole:
 //!
@@ -17,6 +18,7 @@
 
 mod classify;
 pub(super) mod elf;
+mod embedded;
 mod golang;
 mod limits;
 mod memory;
@@ -31,6 +33,7 @@ mod sections;
 mod tests;
 
 pub use self::classify::{BUILT_IN, ClassifierError, Classifiers, UserClassifiers, built_in};
+pub use self::embedded::{NATIVE_IMAGE_NOT_READ, PACKED_NOT_READ};
 
 use self::classify::ClassifierScan;
 use self::limits::{FILE_BYTES_MIN, HEAD_BYTES};
@@ -39,8 +42,12 @@ use self::scan::{Format, Scan};
 use super::CatalogResult;
 use std::sync::Arc;
 
+/// Problem code for a known program without a readable version. The message starts with the name
+/// of its package.
+pub const PROGRAM_VERSION_UNKNOWN: &str = "program_version_unknown";
+
 /// Incremented when a classifier changes, or when the output for the same input changes.
-pub const VERSION: u32 = 14;
+pub const VERSION: u32 = 15;
 
 /// The `evidence` value of a binary identified by a package note.
 pub const ELF_NOTE: &str = "elf-note";
@@ -60,9 +67,12 @@ pub fn wants(path: &str, mode: u32, size: u64) -> bool {
         return true;
     }
     let extension = name.rsplit_once('.').map_or("", |(_, extension)| extension);
-    ["so", "exe", "dll", "dylib", "node", "pyd"]
-        .iter()
-        .any(|known| extension.eq_ignore_ascii_case(known))
+    extension.eq_ignore_ascii_case("exe") || is_library(name)
+}
+
+fn is_library(name: &str) -> bool {
+    let extension = name.rsplit_once('.').map_or("", |(_, extension)| extension);
+    ["so", "dll", "dylib", "node", "pyd"].iter().any(|known| extension.eq_ignore_ascii_case(known))
         || name.contains(".so.")
 }
 

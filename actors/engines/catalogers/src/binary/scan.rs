@@ -6,7 +6,8 @@
 //! Go function names from the same stream, and `legacy_toolchain` finds the Go version of binaries
 //! older than Go 1.18.
 
-use super::elf::Elf;
+use super::elf::{Elf, Section};
+use super::embedded::Embedded;
 use super::golang::{self, BuildInfo, Form, Inline};
 use super::limits::{
     AUDIT_JSON_BYTES_MAX, GO_INFO_BYTES_MAX, LOOK_AHEAD_BYTES, SECTION_NAMES_BYTES,
@@ -78,17 +79,17 @@ impl Format {
 }
 
 /// Collects a file range that is known in advance.
-struct RangeCapture {
-    range: Range<u64>,
-    bytes: Vec<u8>,
+pub(super) struct RangeCapture {
+    pub(super) range: Range<u64>,
+    pub(super) bytes: Vec<u8>,
 }
 
 impl RangeCapture {
-    fn new(range: Range<u64>) -> Self {
+    pub(super) fn new(range: Range<u64>) -> Self {
         Self { range, bytes: Vec::new() }
     }
 
-    fn offer(&mut self, base: u64, bytes: &[u8]) {
+    pub(super) fn offer(&mut self, base: u64, bytes: &[u8]) {
         let next = self.range.start + self.bytes.len() as u64;
         if let Some(new) = part(base, bytes, next) {
             let left = usize::try_from(self.range.end.saturating_sub(next)).unwrap_or(usize::MAX);
@@ -96,8 +97,12 @@ impl RangeCapture {
         }
     }
 
+    pub(super) fn is_complete(&self) -> bool {
+        self.bytes.len() as u64 == self.range.end - self.range.start
+    }
+
     fn complete(self) -> Option<Vec<u8>> {
-        (self.bytes.len() as u64 == self.range.end - self.range.start).then_some(self.bytes)
+        self.is_complete().then_some(self.bytes)
     }
 }
 
@@ -147,6 +152,7 @@ pub(super) struct Scan {
     notes: Vec<RangeCapture>,
     go: Go,
     audit: Audit,
+    embedded: Embedded,
 }
 
 impl Scan {
@@ -197,6 +203,7 @@ impl Scan {
             audit_section: audit_section.filter(fits).map(RangeCapture::new),
             notes: notes.into_iter().map(RangeCapture::new).collect(),
             go: Go::default(),
+            embedded: Embedded::new(format, head, is_go),
             audit: Audit {
                 searching: is_elf,
                 inflater: Inflater::new(),
@@ -217,6 +224,7 @@ impl Scan {
         if let Some(pointed) = &mut self.pointed {
             pointed.offer(self.position, chunk);
         }
+        self.embedded.feed(self.position, chunk);
         self.offer(self.position, chunk);
         let carry_base = self.position - self.carry.len() as u64;
         let chunk_base = self.position;
@@ -315,7 +323,11 @@ impl Scan {
         let window = std::mem::take(&mut self.carry);
         self.search(self.position - window.len() as u64, &window, window.len());
         let mut problems = FileProblems::of(path);
-        let mut found = CatalogResult::default();
+
+        let is_native_image = self.is_native_image || self.has_section(b"\0.svm_heap\0");
+        let sections = self.sections().unwrap_or_default();
+        let mut found = self.embedded.finish(path, &sections, is_native_image);
+
         if let Some(info) = self.go_info(&mut problems) {
             let names = self.functions(&mut problems);
             let platform = self.platform.take();
@@ -325,13 +337,14 @@ impl Scan {
             found.packages.extend(rust::packages(&json, &mut problems));
         }
         found.packages.extend(self.note_package(&mut problems));
-        if self.is_native_image || self.has_section(b"\0.svm_heap\0") {
-            let what = "the Java libraries in a GraalVM native executable are unknown; attach or scan \
-                 an SBOM made by the project's build tool";
-            problems.degraded("native_image_not_read", what);
-        }
-        found.problems = problems.finish();
+        found.problems.extend(problems.finish());
         found
+    }
+
+    fn sections(&self) -> Option<Vec<Section<'_>>> {
+        let Format::Elf(elf) = self.format else { return None };
+        let names = self.section_names.as_ref()?;
+        elf.sections(&self.section_table.as_ref()?.bytes, names.range.start, &names.bytes)
     }
 
     /// Returns true if an ELF file has a section with this name, given between NUL bytes.

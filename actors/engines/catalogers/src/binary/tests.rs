@@ -8,6 +8,7 @@ use kedge_artifact::go::GoCode;
 use kedge_artifact::package::{PackageDetails, PackageKind};
 use std::io::Write as _;
 
+mod embedded;
 mod functions;
 
 const ADDRESS: u64 = 0x40_0000;

@@ -1,6 +1,6 @@
 //! Node modules. This module catalogs every `package.json` that has a name and a version. `npm`,
-//! `yarn`, `pnpm`, `bun` and `deno` parse lock files, and `names` builds the packages for all of
-//! them.
+//! `yarn`, `pnpm`, `bun` and `deno` parse lock files, `pnp` reads Yarn's loader, and `names` builds
+//! the packages for all of them.
 //!
 //! Format: docs.npmjs.com "package.json". Files without both fields are entry points (`rxjs/ajax`),
 //! workspaces or test fixtures, and are skipped silently. The version need not be valid: a module
@@ -10,6 +10,7 @@ pub(super) mod bun;
 pub(super) mod deno;
 mod names;
 pub(super) mod npm;
+pub(super) mod pnp;
 pub(super) mod pnpm;
 pub(super) mod yarn;
 

@@ -19,6 +19,7 @@ pub(super) mod includes;
 pub(super) mod lock;
 mod names;
 pub(super) mod pipfile;
+mod record;
 pub(super) mod requirements;
 mod resolution;
 pub(super) mod setup;
@@ -38,8 +39,8 @@ pub(crate) const CATALOGER: Cataloger = Cataloger {
     name: "python",
     about: "installed Python distributions: METADATA, PKG-INFO",
     reads: Reads::Installed,
-    version: 3,
-    endings: &[".dist-info/metadata", "pkg-info", ".egg-info"],
+    version: 4,
+    endings: &[".dist-info/metadata", "pkg-info", ".egg-info", ".dist-info/record"],
     wants,
     catalog,
 };
@@ -50,13 +51,15 @@ const NEEDS_MAX: usize = 2_000;
 /// A longer `License` field is the license text rather than its name.
 const LICENSE_NAME_BYTES_MAX: usize = 120;
 
-fn wants(path: &str, _mode: u32, _size: u64) -> Want {
+fn wants(path: &str, _mode: u32, size: u64) -> Want {
     let ends = |suffix: &str| {
         let at = path.len().wrapping_sub(suffix.len());
         path.as_bytes().get(at..).is_some_and(|end| end.eq_ignore_ascii_case(suffix.as_bytes()))
     };
     let is_metadata = match path.as_bytes().last() {
         Some(b'A') => ends(".dist-info/METADATA"),
+        // A file list names no package, so skipping a large one is not a gap.
+        Some(b'D') => path.ends_with(record::ENDING) && size <= MANIFEST_BYTES_MAX,
         Some(b'O' | b'o') => {
             ends(".egg-info/PKG-INFO") || ends("/EGG-INFO/PKG-INFO") || ends(".egg-info")
         }
@@ -66,6 +69,10 @@ fn wants(path: &str, _mode: u32, _size: u64) -> Want {
 }
 
 fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
+    if file.path.ends_with(record::ENDING) {
+        return record::catalog(file);
+    }
+
     metadata(file.path, file.bytes)
 }
 
@@ -215,7 +222,7 @@ mod tests {
         check(egg, &with_field("GPLv3+"), &["GPLv3+"]);
         check(egg, "Name: x\nVersion: 1\n\nLicense: in the body\n", &[]);
         assert_eq!(wants("a/METADATA", 0, 1), Want::No);
-        assert_eq!(wants("a/x.dist-info/RECORD", 0, 1), Want::No);
+        assert_eq!(wants("a/x.dist-info/WHEEL", 0, 1), Want::No);
     }
 
     #[test]
