@@ -28,7 +28,7 @@ use std::hash::{DefaultHasher, Hasher as _};
 
 /// Version of the keys and encoding. It is part of every key, so entries of other versions are
 /// never found and are eventually evicted.
-const VERSION: u32 = 5;
+const VERSION: u32 = 6;
 
 const NAME: &str = "layer facts";
 

@@ -15,6 +15,7 @@ use kedge_artifact::image::{Layer, Platform};
 use kedge_artifact::problem::Problem;
 use kedge_artifact::sbom::{Target, TargetKind};
 use kedge_catalogers::{Choice, Selection};
+use kedge_layers::entry_point::EntryPoint;
 use kedge_layers::excluded::Excluded;
 use kedge_layers::layer::Limits;
 use kedge_layers::manifest::ImageConfig;
@@ -144,6 +145,7 @@ impl PreparedTarget {
             classifiers: limits.classifiers.clone(),
             extras: limits.extras.clone(),
             excluded: options.excluded,
+            entry_point: image.image_config.as_ref().map(EntryPoint::of).unwrap_or_default(),
         };
         // A malware scanner needs a connection, which a sandboxed child cannot open.
         let isolation = options.isolation.filter(|_| limits.extras.malware.is_none());
@@ -198,6 +200,8 @@ impl PreparedTarget {
         // The operating system decides whether any feed covers the image.
         let os = self.image.platform.as_ref().map_or("", |platform| &platform.os);
         let mut name = format!("{:?}\0{}\0{catalogers}\0{os}", self.image.kind, self.squash.files);
+        // The SBOM names an unidentified entry point.
+        name.push_str(&format!("\0{:?}", self.squash.entry_point));
         let mut layers = Vec::with_capacity(self.image.layers.len());
         for layer in &self.image.layers {
             let key = LayerKey::of(layer)?;

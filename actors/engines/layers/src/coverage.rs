@@ -13,6 +13,7 @@ use kedge_artifact::image::{FileKind, Platform};
 use kedge_artifact::package::{Package, PackageKind};
 use kedge_artifact::problem::Problem;
 use kedge_artifact::provenance::Provenance;
+use kedge_catalogers::binary::{PACKED_NOT_READ, PROGRAM_VERSION_UNKNOWN};
 use kedge_catalogers::declaration::Declaration;
 use kedge_catalogers::evidence::{self, Evidence, Role};
 use kedge_catalogers::{
@@ -88,6 +89,8 @@ struct Cover<'i> {
     read_locks: HashSet<(PackageKind, &'i str)>,
     /// Directories with a `*.deps.json`.
     assembly_lists: HashSet<&'i str>,
+    /// Directories with a Plug'n'Play registry that was read.
+    loaders: HashSet<&'i str>,
     /// The target is a project's source tree, not an image or a root file system.
     is_project: bool,
 }
@@ -250,6 +253,9 @@ impl<'a> Squash<'a> {
                 Role::AssemblyList if item.is_read => {
                     cover.assembly_lists.insert(item.root());
                 }
+                Role::PackageLoader if item.is_read && item.declaration().is_none() => {
+                    cover.loaders.insert(item.root());
+                }
                 Role::LockFile(_)
                 | Role::PackageLoader
                 | Role::PackageDatabase
@@ -307,6 +313,7 @@ impl<'a> Squash<'a> {
             let code = match problem.code.as_str() {
                 VERSION_NOT_EXACT => DEVELOPMENT_VERSION_NOT_EXACT,
                 "include_not_read" => DEVELOPMENT_NOT_READ,
+                PACKED_NOT_READ | PROGRAM_VERSION_UNKNOWN if is_project => DEVELOPMENT_NOT_READ,
                 code if is_project && code.ends_with("_malformed") => DEVELOPMENT_NOT_READ,
                 _ => continue,
             };
@@ -439,6 +446,13 @@ fn outcome(item: &Item<'_>, cover: &Cover<'_>) -> (Option<Leftover>, bool) {
             };
             return (leftover, true);
         }
+        Role::PackageLoader if cover.loaders.contains(item.root()) => None,
+        Role::PackageLoader if cover.read_locks.contains(&(PackageKind::Npm, item.root())) => None,
+        Role::PackageLoader => item.leftover(
+            "lock_file_not_read",
+            true,
+            "the package list of Yarn Plug'n'Play was not read",
+        ),
         _ if item.is_read || item.has_packages() => None,
         Role::LockFile(kind) if cover.read_locks.contains(&(kind, item.root())) => None,
         Role::LockFile(_) if item.evidence.remedy.is_empty() => {
@@ -450,12 +464,6 @@ fn outcome(item: &Item<'_>, cover: &Cover<'_>) -> (Option<Leftover>, bool) {
             "lock_file_not_read",
             is_project,
             "the lock file has an unsupported format",
-        ),
-        Role::PackageLoader if cover.read_locks.contains(&(PackageKind::Npm, item.root())) => None,
-        Role::PackageLoader => item.leftover(
-            "lock_file_not_read",
-            true,
-            "Yarn Plug'n'Play stores packages in archives, which were not read",
         ),
         Role::PackageDatabase => {
             item.leftover(DATABASE_NOT_READ, true, "package database was not read")

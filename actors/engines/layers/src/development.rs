@@ -55,6 +55,19 @@ impl Squash<'_> {
         }
     }
 
+    /// Removes the modules of a Plug'n'Play loader if a working tree's lock file lists them too.
+    /// Only the lock file shows which of them are development dependencies.
+    pub(super) fn remove_locked_modules(&self, others: &mut Vec<Sighting>) {
+        let is_loader = |it: &Sighting| split(&it.path).1.starts_with(".pnp.");
+        if !self.is_directory || !others.iter().any(is_loader) {
+            return;
+        }
+
+        let locked = others.iter().filter(|it| split(&it.path).1 == "yarn.lock");
+        let locked: HashSet<_> = locked.map(|it| key(split(&it.path).0, it)).collect();
+        others.retain(|it| !is_loader(it) || !locked.contains(&key(split(&it.path).0, it)));
+    }
+
     /// Marks binaries inside a development Node module, such as esbuild's, as development
     /// dependencies.
     fn mark_programs(&mut self, others: &mut [Sighting]) {
@@ -138,7 +151,7 @@ fn mark_installed(others: &mut [Sighting]) {
 }
 
 /// Returns the directory of the innermost Node module that contains a file.
-fn module_of(path: &str) -> Option<&str> {
+pub(crate) fn module_of(path: &str) -> Option<&str> {
     let (_, inside) = path.rsplit_once("node_modules/")?;
     let (end, _) = inside.match_indices('/').nth(usize::from(inside.starts_with('@')))?;
     Some(&path[..path.len() - inside.len() + end])

@@ -16,6 +16,7 @@
 //! is untrusted and is bounded by [`limits`].
 
 pub mod budget;
+mod caches;
 pub mod captured;
 pub mod collect;
 mod coverage;
@@ -24,10 +25,13 @@ pub mod decode;
 mod development;
 pub mod dockerfile;
 pub mod entries;
+pub mod entry_point;
 pub mod excluded;
+mod executables;
 pub mod extras;
 mod gunzip;
 mod history;
+mod installations;
 pub mod layer;
 pub mod limits;
 pub mod lineage;

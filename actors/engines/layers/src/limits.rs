@@ -110,3 +110,13 @@ pub const INDEX_CHILDREN_MAX: usize = 1000;
 
 /// History entries of a configuration.
 pub const HISTORY_MAX: usize = 4096;
+
+/// Unidentified executables that are named. The rest are counted, so that they leave room for other
+/// remarks.
+pub(crate) const UNIDENTIFIED_EXECUTABLES_MAX: usize = 500;
+
+/// Words of an image's command line that are searched for its program. Wrappers take a few each.
+pub(crate) const ENTRY_POINT_WORDS_MAX: usize = 64;
+
+/// Directories of an image's `PATH` that are searched. Images with many toolchains have about 30.
+pub(crate) const SEARCH_DIRECTORIES_MAX: usize = 128;

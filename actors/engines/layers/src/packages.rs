@@ -3,7 +3,9 @@
 
 use super::tree::Squash;
 use crate::databases::Databases;
+use crate::executables;
 use crate::history::History;
+use crate::installations::{Installations, home_of};
 use crate::limits::PACKAGES_PER_LAYER_MAX;
 use crate::links::split;
 use crate::merged::{Key, Sighting, Sightings, add};
@@ -32,6 +34,7 @@ impl<'a> Squash<'a> {
     ) -> (Vec<Package>, Vec<Relationship>) {
         let databases = Databases::of(&self.stack);
         let (os, mut others, mut files) = self.sightings(&databases);
+        self.remove_locked_modules(&mut others);
         self.mark_provenance(&mut others);
         self.mark_development(&mut others, &files);
         let is_project = self.is_directory && distro.is_none();
@@ -40,6 +43,7 @@ impl<'a> Squash<'a> {
         sbom_file::keep_unseen(&mut others, |sighting| &sighting.package);
         jvm::keep_undescribed(&mut others, |sighting| &sighting.package, |it| &it.path);
         self.name_archives(&mut others);
+        let homes = os.iter().chain(&others).filter_map(home_of).collect();
         let mut merged: BTreeMap<Key, Package> = BTreeMap::new();
         for mut sighting in os {
             sighting.package.purl =
@@ -55,9 +59,26 @@ impl<'a> Squash<'a> {
             join(&mut merged, &mut files, sighting, None);
         }
         let unread: Vec<String> = self.stack.unread().map(|seen| seen.path.to_string()).collect();
-        let evidence = others.iter().map(|seen| &seen.path).chain(&unread).map(String::as_str);
+        let programs = executables::paths(&self.stack, &self.problems);
+        let evidence = others
+            .iter()
+            .map(|seen| &seen.path)
+            .chain(&unread)
+            .chain(&programs)
+            .map(String::as_str);
         let evidence = evidence.chain(leftovers.iter().map(|it| it.path.as_str())).collect();
         let owners = owners(&self.stack, &merged, &files, &evidence, &databases, going_on);
+
+        let installations = Installations::new(&self.stack, &owners, &others, homes);
+        let entry_point = self.entry_point.executable(&self.stack);
+        executables::account(
+            &self.stack,
+            &programs,
+            &installations,
+            entry_point,
+            &mut self.problems,
+        );
+
         self.report_unread_links(&owners);
         leftovers.retain(|leftover| !owners.contains_key(&leftover.path));
         self.report_development_directories(test_directories, &leftovers);

@@ -97,6 +97,36 @@ impl<'a> Stack<'a> {
         }
     }
 
+    /// Removes and returns the entries below the directories.
+    pub(crate) fn take_below<'d>(
+        &mut self,
+        directories: impl Iterator<Item = &'d str>,
+    ) -> Vec<VisibleEntry<'a>> {
+        let mut hidden = HiddenRows::default();
+        directories.for_each(|directory| hidden.add_below(&self.visible, directory));
+        hidden.coalesce();
+
+        let taken =
+            hidden.rows.iter().flat_map(|rows| &self.visible[rows.clone()]).cloned().collect();
+        self.visible = merge(std::mem::take(&mut self.visible), Vec::new(), &hidden);
+        taken
+    }
+
+    /// Reverts [`Stack::take_below`].
+    pub(crate) fn restore(&mut self, taken: Vec<VisibleEntry<'a>>) {
+        self.visible = merge(taken, std::mem::take(&mut self.visible), &HiddenRows::default());
+    }
+
+    /// Returns the visible entries below a directory.
+    pub(crate) fn below(&self, directory: &str) -> &[VisibleEntry<'a>] {
+        &self.visible[below(&self.visible, directory)]
+    }
+
+    /// Resolves all links in `path`.
+    pub(crate) fn resolve<'p>(&self, path: &'p str) -> Option<Cow<'p, str>> {
+        links::resolve(path, &self.links)
+    }
+
     /// Takes the problems found while resolving links.
     pub(crate) fn take_problems(&mut self) -> Vec<Problem> {
         std::mem::take(&mut self.problems)
@@ -109,7 +139,7 @@ impl<'a> Stack<'a> {
 
     /// Returns the visible entry at `path`, following symbolic links.
     pub(crate) fn open(&self, path: &str) -> Option<&VisibleEntry<'a>> {
-        self.find(&links::resolve(path, &self.links)?)
+        self.find(&self.resolve(path)?)
     }
 
     /// Resolves the links in the directory part of `path`.

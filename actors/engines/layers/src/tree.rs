@@ -1,6 +1,7 @@
 //! The squash, which combines the facts of all layers into one SBOM. It works on lists of paths and
 //! builds no file tree.
 
+use crate::entry_point::EntryPoint;
 use crate::excluded::Excluded;
 use crate::extras::{self, ExtrasOptions};
 use crate::layer::LayerFacts;
@@ -49,6 +50,7 @@ pub struct SquashOptions {
     pub extras: ExtrasOptions,
     /// Paths to exclude from the result.
     pub excluded: Excluded,
+    pub entry_point: EntryPoint,
 }
 
 impl Default for SquashOptions {
@@ -59,6 +61,7 @@ impl Default for SquashOptions {
             classifiers: UserClassifiers::default(),
             extras: ExtrasOptions::default(),
             excluded: Excluded::default(),
+            entry_point: EntryPoint::default(),
         }
     }
 }
@@ -112,6 +115,7 @@ pub fn squash_while(
         stack,
         layers,
         catalogers: options.catalogers,
+        entry_point: &options.entry_point,
         is_directory: image.kind == TargetKind::Directory,
         problems: Vec::new(),
     };
@@ -121,7 +125,12 @@ pub fn squash_while(
     squash.stack.hide(&options.excluded);
     squash.report_excluded(&options.excluded);
     squash.keep_layer_problems();
+
+    // The file list and the extras include download caches.
+    let downloads = squash.take_downloads();
     let (packages, relationships) = squash.packages(distro.as_ref(), going_on);
+    squash.stack.restore(downloads);
+
     going()?;
     squash.account_for_os(&packages, distro.as_ref(), image.platform.as_ref());
     let is_listed = squash.may_list_files();
@@ -204,6 +213,7 @@ pub(super) struct Squash<'a> {
     pub(super) stack: Stack<'a>,
     pub(super) layers: &'a [Arc<LayerFacts>],
     pub(super) catalogers: Selection,
+    pub(super) entry_point: &'a EntryPoint,
     /// True if the target is a directory, which may be a working tree.
     pub(super) is_directory: bool,
     pub(super) problems: Vec<Problem>,
@@ -218,8 +228,15 @@ impl<'a> Squash<'a> {
                 let path = place.split('!').next().unwrap_or(place);
                 let in_layer = layer.entries.find(path).is_some();
                 let visible = self.stack.find(path);
-                if !in_layer || visible.is_some_and(|seen| usize::from(seen.place.0) == index) {
+                let is_of_layer = |seen: &VisibleEntry<'_>| usize::from(seen.place.0) == index;
+                if !in_layer || visible.is_some_and(is_of_layer) {
                     self.problems.push(problem.clone());
+                } else if let Some(moved) = self.stack.resolve_parent(path)
+                    && self.stack.find(&moved).is_some_and(is_of_layer)
+                {
+                    // The file was written through a link, such as `/bin` to `/usr/bin`.
+                    let place = format!("/{moved}{}", &place[path.len()..]);
+                    self.problems.push(Problem { place, ..problem.clone() });
                 }
             }
         }

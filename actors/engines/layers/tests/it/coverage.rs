@@ -345,7 +345,24 @@ fn a_lock_file_without_a_reader_is_a_gap_unless_another_is_beside_it() {
 }
 
 #[test]
-fn plug_and_play_packages_need_their_lock_file() {
+fn plug_and_play_modules_are_installed_in_an_image_and_locked_in_a_project() {
+    let registry = r#"{"packageRegistryData": [["ms", [["npm:0.7.0",
+        {"packageLocation": "./.yarn/cache/ms.zip/node_modules/ms/"}]]]]}"#;
+    let files = [
+        ("app/.pnp.cjs", "x"),
+        ("app/.pnp.data.json", registry),
+        ("app/package.json", r#"{"devDependencies": {"ms": "0.7.0"}}"#),
+        ("app/yarn.lock", "ms@0.7.0:\n  version \"0.7.0\"\n"),
+    ];
+
+    let installed = analyze(&image(), &files);
+    assert_eq!(gaps(&installed), NONE);
+    assert_eq!(packages(&installed), "ms 0.7.0");
+    assert_eq!(packages(&project(&files)), "ms 0.7.0*");
+}
+
+#[test]
+fn an_unreadable_plug_and_play_loader_needs_its_lock_file() {
     let files = [("app/.pnp.cjs", "x"), ("app/yarn.lock", "ms@0.7.0:\n  version \"0.7.0\"\n")];
     assert_eq!(gaps(&analyze(&image(), &files)), ["lock_file_not_read /app/.pnp.cjs"]);
     assert_eq!(gaps(&project(&files)), NONE);

@@ -2,9 +2,11 @@
 
 #![allow(clippy::unwrap_used, reason = "the helpers of tests stand outside of test functions")]
 
+mod caches;
 mod catalog;
 mod coverage;
 mod development;
+mod executables;
 mod extras;
 mod joined;
 mod layers;

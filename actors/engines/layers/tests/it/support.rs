@@ -94,6 +94,10 @@ impl TarBytes {
         self.entry(name, b'0', 0o644, "", bytes.as_ref())
     }
 
+    pub(crate) fn executable(&mut self, name: &str, bytes: impl AsRef<[u8]>) -> &mut Self {
+        self.entry(name, b'0', 0o755, "", bytes.as_ref())
+    }
+
     pub(crate) fn dir(&mut self, name: &str) -> &mut Self {
         self.entry(name, b'5', 0o755, "", b"")
     }
@@ -179,6 +183,21 @@ pub(crate) fn codes(analysis: &Analysis) -> Vec<&str> {
 
 pub(crate) fn module(name: &str, version: &str) -> String {
     format!(r#"{{"name":"{name}","version":"{version}","license":"MIT"}}"#)
+}
+
+/// An ELF executable without segments, followed by `text`.
+pub(crate) fn program(text: &str) -> Vec<u8> {
+    let mut bytes = b"\x7fELF\x02\x01".to_vec();
+    bytes.resize(128, 0);
+    bytes[16] = 2;
+
+    [&bytes, text.as_bytes()].concat()
+}
+
+/// The places of the problems with this code.
+pub(crate) fn places<'a>(analysis: &'a Analysis, code: &str) -> Vec<&'a str> {
+    let problems = analysis.sbom.problems.iter().filter(|problem| problem.code == code);
+    problems.map(|problem| problem.place.as_str()).collect()
 }
 
 pub(crate) fn deb(name: &str, version: &str) -> String {
