@@ -82,16 +82,19 @@ pub(super) const CLASSIFIER_WINDOW_BYTES: usize = 256 << 10;
 /// Overlap between windows, and so the longest match that is always found.
 pub(super) const CLASSIFIER_OVERLAP_BYTES: usize = 4 << 10;
 
+/// Smallest script that a classifier reads: a file with only a version, such as `1.2.3`.
+pub(super) const CLASSIFIER_SCRIPT_BYTES_MIN: u64 = 5;
+
 /// Length of a version that a pattern extracts.
 pub(super) const CLASSIFIER_VERSION_BYTES_MAX: usize = 64;
 
-/// Size of a classifier file. The built-in file is about 20 KB.
+/// Size of a classifier file. The built-in file is about 45 KB.
 pub(super) const CLASSIFIER_BYTES_MAX: usize = 1 << 20;
 
 /// Classifiers per set.
 pub(super) const CLASSIFIERS_MAX: usize = 2000;
 
-/// File names per classifier.
+/// File names, and directories, per classifier.
 pub(super) const CLASSIFIER_FILES_MAX: usize = 32;
 
 /// Patterns per classifier. Each costs one pass over the file.

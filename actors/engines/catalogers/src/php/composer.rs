@@ -75,7 +75,7 @@ pub(super) fn add<'a>(lock: &mut Listing, rows: impl Iterator<Item = (&'a RawVal
 }
 
 /// Returns true for `vendor/name`. Platform requirements (`php`, `ext-json`) are not packages.
-fn is_name(name: &str) -> bool {
+pub(super) fn is_name(name: &str) -> bool {
     let plain = |part: &str| {
         part.starts_with(|c: char| c.is_ascii_alphanumeric())
             && part.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte))

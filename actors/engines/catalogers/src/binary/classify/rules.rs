@@ -6,7 +6,11 @@
 //! | --- | --- |
 //! | `name` | classifier name, unique within the file |
 //! | `files` | file names; `*` and `?` are allowed |
+//! | `directories` | if set, the path of the file's directory must end with one of these |
 //! | `versions` | byte patterns with a `version` group; the first in the list that matches wins |
+//! | `markers` | byte patterns that only this product has; a match without a version is a gap |
+//! | `path_versions` | patterns over the path, used if `versions` do not match |
+//! | `bare_versions` | patterns of last resort; a marker must match, and all matches must agree |
 //! | `package` | package name |
 //! | `purl` | package URL without a version |
 //! | `cpes` | `vendor:product` pairs from the CPE dictionary |
@@ -19,9 +23,10 @@
 
 use super::super::limits::{
     CLASSIFIER_BYTES_MAX, CLASSIFIER_CPES_MAX, CLASSIFIER_FILES_MAX, CLASSIFIER_PATTERN_BYTES_MAX,
-    CLASSIFIER_PATTERNS_MAX, CLASSIFIER_REGEX_BYTES_MAX, CLASSIFIER_TEXT_BYTES_MAX,
-    CLASSIFIERS_MAX,
+    CLASSIFIER_PATTERNS_MAX, CLASSIFIER_REGEX_BYTES_MAX, CLASSIFIER_SCRIPT_BYTES_MIN,
+    CLASSIFIER_TEXT_BYTES_MAX, CLASSIFIERS_MAX,
 };
+use crate::places::file_name;
 use crate::text::is_token;
 use kedge_artifact::digest::Digest;
 use packageurl::PackageUrl;
@@ -57,7 +62,16 @@ struct File {
 struct Row {
     name: String,
     files: Vec<String>,
+    #[serde(default)]
+    directories: Vec<String>,
+    #[serde(default)]
     versions: Vec<String>,
+    #[serde(default)]
+    markers: Vec<String>,
+    #[serde(default)]
+    path_versions: Vec<String>,
+    #[serde(default)]
+    bare_versions: Vec<String>,
     package: String,
     purl: String,
     #[serde(default)]
@@ -74,6 +88,8 @@ struct Row {
 pub(in super::super) struct Rule {
     pub(super) name: String,
     pub(super) files: Vec<String>,
+    directories: Vec<String>,
+    /// In order of priority.
     pub(super) patterns: Vec<Pattern>,
     pub(super) package: String,
     /// Type, namespace and name.
@@ -85,9 +101,32 @@ pub(in super::super) struct Rule {
     pub(super) text: bool,
 }
 
+impl Rule {
+    /// Returns true if the file at `path` is in a directory that this rule applies to.
+    pub(super) fn accepts_directory(&self, path: &str) -> bool {
+        let parent = path.rsplit_once('/').map_or("", |(parent, _)| parent);
+        let is_suffix = |directory: &String| {
+            let above = parent.strip_suffix(directory.as_str());
+            above.is_some_and(|above| above.is_empty() || above.ends_with('/'))
+        };
+
+        self.directories.is_empty() || self.directories.iter().any(is_suffix)
+    }
+}
+
+/// The key under which a classifier lists a pattern.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Role {
+    Version,
+    Marker,
+    PathVersion,
+    BareVersion,
+}
+
 /// A pattern, compiled when it is first needed.
 #[derive(Debug)]
 pub(super) struct Pattern {
+    pub(super) role: Role,
     text: String,
     regex: OnceLock<Result<Regex, String>>,
 }
@@ -100,7 +139,7 @@ impl Pattern {
             builder.unicode(false).size_limit(CLASSIFIER_REGEX_BYTES_MAX).nest_limit(20);
             let regex = builder.build().map_err(|error| error.to_string())?;
             let has_version = regex.capture_names().flatten().any(|name| name == "version");
-            if has_version {
+            if has_version || self.role == Role::Marker {
                 Ok(regex)
             } else {
                 Err("pattern has no group named 'version'".to_owned())
@@ -117,8 +156,6 @@ pub struct Classifiers {
     exact: HashMap<String, Vec<usize>>,
     /// File name globs with their rule index.
     globs: Vec<(String, usize)>,
-    /// File names of scripts.
-    texts: HashSet<String>,
     digest: String,
 }
 
@@ -176,9 +213,6 @@ impl Classifiers {
                     continue;
                 }
                 set.exact.entry(file.clone()).or_default().push(index);
-                if rule.text {
-                    set.texts.insert(file.clone());
-                }
             }
         }
         set.rules = rules;
@@ -213,9 +247,12 @@ impl Classifiers {
         self.rules.iter().map(|rule| rule.name.as_str())
     }
 
-    /// Returns true if a classifier reads this file name as a script, regardless of the file mode.
-    pub(in super::super) fn wants_text(&self, file_name: &str) -> bool {
-        self.texts.contains(file_name)
+    /// Returns true if a classifier reads this path as a script, regardless of the file mode.
+    pub(in super::super) fn wants_text(&self, path: &str, size: u64) -> bool {
+        let indexes = self.exact.get(file_name(path)).into_iter().flatten();
+        let mut rules = indexes.filter_map(|index| self.rule(*index));
+        size >= CLASSIFIER_SCRIPT_BYTES_MIN
+            && rules.any(|rule| rule.text && rule.accepts_directory(path))
     }
 
     /// Returns the indexes of the rules that match a file name, in order.
@@ -255,8 +292,11 @@ fn without_hashes(file_name: &str) -> Option<String> {
     (original != stem).then(|| format!("{original}.{ending}"))
 }
 
+fn check(is_valid: bool, error: &str) -> Result<(), String> {
+    if is_valid { Ok(()) } else { Err(error.to_owned()) }
+}
+
 fn rule(row: Row) -> Result<Rule, String> {
-    let check = |good: bool, what: &str| if good { Ok(()) } else { Err(what.to_owned()) };
     let short = |text: &str| is_token(text) && text.len() <= CLASSIFIER_TEXT_BYTES_MAX;
     check(short(&row.name), "'name' is empty, is longer than 256 bytes or contains whitespace")?;
     check(
@@ -282,10 +322,18 @@ fn rule(row: Row) -> Result<Rule, String> {
     )?;
     let scripts = !row.text || row.files.iter().all(|file| !file.contains(['*', '?']));
     check(scripts, "file names must not contain * or ? when 'text' is set")?;
-    let some = (1..=CLASSIFIER_PATTERNS_MAX).contains(&row.versions.len());
-    check(some, "'versions' must have 1 to 16 patterns")?;
-    let long = row.versions.iter().any(|pattern| pattern.len() > CLASSIFIER_PATTERN_BYTES_MAX);
-    check(!long, "a pattern is longer than 1024 bytes")?;
+
+    let is_directory = |path: &String| {
+        short(path) && !path.contains(['*', '?']) && !path.split('/').any(str::is_empty)
+    };
+    check(row.directories.len() <= CLASSIFIER_FILES_MAX, "'directories' has more than 32 entries")?;
+    check(
+        row.directories.iter().all(is_directory),
+        "each entry of 'directories' must have 1 to 256 bytes, no wildcard or whitespace, and no \
+         slash at either end",
+    )?;
+
+    let patterns = patterns(&row)?;
     check(row.cpes.len() <= CLASSIFIER_CPES_MAX, "'cpes' has more than 16 entries")?;
     let cpes: Option<Vec<_>> = row.cpes.iter().map(|cpe| vendor_and_product(cpe)).collect();
     let cpes = cpes.ok_or("a CPE is not of the form vendor:product")?;
@@ -293,11 +341,11 @@ fn rule(row: Row) -> Result<Rule, String> {
     let bare = purl.version().is_none() && purl.qualifiers().is_empty() && purl.subpath().is_none();
     check(bare, "'purl' must not have a version, qualifiers or a subpath")?;
     let namespace = purl.namespace().unwrap_or_default().to_owned();
-    let patterns = row.versions.into_iter();
     Ok(Rule {
         name: row.name,
         files: row.files,
-        patterns: patterns.map(|text| Pattern { text, regex: OnceLock::new() }).collect(),
+        directories: row.directories,
+        patterns,
         package: row.package,
         purl: (purl.ty().to_owned(), namespace, purl.name().to_owned()),
         cpes,
@@ -305,6 +353,34 @@ fn rule(row: Row) -> Result<Rule, String> {
         number_of_name: row.number_of_name,
         text: row.text,
     })
+}
+
+fn patterns(row: &Row) -> Result<Vec<Pattern>, String> {
+    let has_markers = !row.markers.is_empty();
+    check(has_markers || row.bare_versions.is_empty(), "'bare_versions' requires 'markers'")?;
+    check(
+        has_markers || !row.versions.is_empty() || !row.path_versions.is_empty(),
+        "'versions' must have 1 to 16 patterns, unless 'markers' or 'path_versions' is set",
+    )?;
+
+    let mut patterns = Vec::new();
+    for (role, texts) in [
+        (Role::Version, &row.versions),
+        (Role::Marker, &row.markers),
+        (Role::PathVersion, &row.path_versions),
+        (Role::BareVersion, &row.bare_versions),
+    ] {
+        for text in texts {
+            check(
+                text.len() <= CLASSIFIER_PATTERN_BYTES_MAX,
+                "a pattern is longer than 1024 bytes",
+            )?;
+            patterns.push(Pattern { role, text: text.clone(), regex: OnceLock::new() });
+        }
+    }
+
+    check(patterns.len() <= CLASSIFIER_PATTERNS_MAX, "more than 16 patterns in total")?;
+    Ok(patterns)
 }
 
 fn vendor_and_product(cpe: &str) -> Option<(String, String)> {

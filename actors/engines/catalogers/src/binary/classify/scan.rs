@@ -6,45 +6,114 @@
 use super::super::limits::{
     CLASSIFIER_OVERLAP_BYTES, CLASSIFIER_VERSION_BYTES_MAX, CLASSIFIER_WINDOW_BYTES,
 };
-use super::rules::{Classifiers, Rule};
-use crate::{blank, cpe};
+use super::rules::{Classifiers, Role, Rule};
+use crate::places::file_name;
+use crate::{CatalogResult, blank, cpe};
 use kedge_artifact::package::{Package, PackageDetails, PackageKind};
+use kedge_artifact::problem::Problem;
 use kedge_artifact::purl::{PurlParts, build};
 use regex::bytes::Regex;
 use std::sync::Arc;
+
+/// Problem code for a known program whose version cannot be read. The first word of the message is
+/// the package name.
+const PROGRAM_VERSION_UNKNOWN: &str = "program_version_unknown";
 
 /// Search state of the classifiers for one file.
 pub(in super::super) struct ClassifierScan {
     set: Arc<Classifiers>,
     searches: Vec<RuleSearch>,
     window: Vec<u8>,
-    /// The number in the file name, such as `3.11` of `python3.11`.
-    number: String,
+    path: String,
 }
 
-/// A rule and the version that each of its patterns has matched.
+/// A rule and the result of each of its patterns.
 struct RuleSearch {
     rule: usize,
-    found: Vec<Option<String>>,
+    matches: Vec<Match>,
+}
+
+#[derive(Clone, PartialEq, Eq)]
+enum Match {
+    None,
+    Version(String),
+    Marker,
+    /// A version that counts only together with a marker.
+    Candidate(String),
+    /// The pattern matched different candidates.
+    Ambiguous,
+}
+
+impl Match {
+    fn first<'a>(mut versions: impl Iterator<Item = &'a str>) -> Self {
+        versions.next().map_or(Self::None, |version| Self::Version(version.to_owned()))
+    }
+
+    fn add_candidate(&mut self, version: &str) {
+        if *self == Self::None {
+            *self = Self::Candidate(version.to_owned());
+        } else if matches!(self, Self::Candidate(earlier) if earlier != version) {
+            *self = Self::Ambiguous;
+        }
+    }
+}
+
+impl RuleSearch {
+    fn search(&mut self, rule: &Rule, path: &str, window: &[u8], is_last: bool) {
+        let series = if rule.number_of_name { number(file_name(path)) } else { "" };
+
+        for (pattern, result) in rule.patterns.iter().zip(&mut self.matches) {
+            let is_open = matches!(result, Match::None | Match::Candidate(_));
+            if is_open && let Ok(regex) = pattern.regex() {
+                let in_window = versions(regex, window, is_last, series);
+                match pattern.role {
+                    Role::Version => *result = Match::first(in_window),
+                    Role::Marker if regex.is_match(window) => *result = Match::Marker,
+                    Role::PathVersion if is_last => {
+                        *result = Match::first(versions(regex, path.as_bytes(), true, series));
+                    }
+                    Role::BareVersion => {
+                        in_window.for_each(|version| result.add_candidate(version))
+                    }
+                    Role::Marker | Role::PathVersion => {}
+                }
+            }
+
+            // The patterns with lower priority are not needed.
+            if matches!(result, Match::Version(_)) {
+                break;
+            }
+        }
+    }
+
+    /// Returns true if the file is the rule's product, with or without a version.
+    fn is_identified(&self) -> bool {
+        self.matches.iter().any(|result| matches!(result, Match::Version(_) | Match::Marker))
+    }
+
+    /// Returns the version of an identified product.
+    fn version(&self) -> Option<&str> {
+        self.matches.iter().find_map(|result| match result {
+            Match::Version(version) | Match::Candidate(version) => Some(version.as_str()),
+            Match::None | Match::Marker | Match::Ambiguous => None,
+        })
+    }
 }
 
 impl ClassifierScan {
-    /// Starts a search for a file name. Returns `None` if no classifier matches the name.
-    pub(in super::super) fn of(set: &Arc<Classifiers>, file_name: &str) -> Option<Box<Self>> {
-        let rules = set.of_name(file_name);
-        if rules.is_empty() {
+    /// Starts a search for a file. Returns `None` if no classifier matches the path.
+    pub(in super::super) fn of(set: &Arc<Classifiers>, path: &str) -> Option<Box<Self>> {
+        let searches = set.of_name(file_name(path)).into_iter().filter_map(|index| {
+            let rule = set.rule(index).filter(|rule| rule.accepts_directory(path))?;
+            Some(RuleSearch { rule: index, matches: vec![Match::None; rule.patterns.len()] })
+        });
+        let searches: Vec<RuleSearch> = searches.collect();
+        if searches.is_empty() {
             return None;
         }
-        let searches = rules.into_iter().filter_map(|rule| {
-            let patterns = set.rule(rule)?.patterns.len();
-            Some(RuleSearch { rule, found: vec![None; patterns] })
-        });
-        Some(Box::new(Self {
-            searches: searches.collect(),
-            set: Arc::clone(set),
-            window: Vec::new(),
-            number: number(file_name).to_owned(),
-        }))
+
+        let set = Arc::clone(set);
+        Some(Box::new(Self { set, searches, window: Vec::new(), path: path.to_owned() }))
     }
 
     /// Keeps only the rules for scripts, and returns true if any remain.
@@ -70,7 +139,7 @@ impl ClassifierScan {
     /// Returns true if every rule has matched its first pattern or is shadowed by an earlier rule.
     fn is_settled(&self) -> bool {
         self.searches.iter().enumerate().all(|(index, hunt)| {
-            hunt.found.first().is_some_and(Option::is_some) || self.is_shadowed(index)
+            matches!(hunt.matches.first(), Some(Match::Version(_))) || self.is_shadowed(index)
         })
     }
 
@@ -79,7 +148,7 @@ impl ClassifierScan {
         let group =
             |hunt: &RuleSearch| self.set.rule(hunt.rule).map_or("", |rule| rule.group.as_str());
         let own = group(&self.searches[index]);
-        let has = |hunt: &RuleSearch| group(hunt) == own && hunt.found.iter().any(Option::is_some);
+        let has = |hunt: &RuleSearch| group(hunt) == own && hunt.is_identified();
         !own.is_empty() && self.searches[..index].iter().any(has)
     }
 
@@ -90,44 +159,74 @@ impl ClassifierScan {
             }
             let hunt = &mut self.searches[index];
             let Some(rule) = self.set.rule(hunt.rule) else { continue };
-            let number = if rule.number_of_name { self.number.as_str() } else { "" };
-            for (pattern, found) in rule.patterns.iter().zip(&mut hunt.found) {
-                // This pattern has matched, so the patterns with lower priority are not needed.
-                if found.is_some() {
-                    break;
-                }
-                if let Ok(regex) = pattern.regex() {
-                    *found = version(regex, &self.window, is_last, number);
-                }
-            }
+            hunt.search(rule, &self.path, &self.window, is_last);
         }
     }
 
-    /// Returns the identified packages after the last chunk.
-    pub(in super::super) fn finish(mut self) -> Vec<Package> {
+    /// Adds a package or a gap for each identified product, after the last chunk. `result` has the
+    /// packages from the binary's own metadata.
+    pub(in super::super) fn finish(mut self, result: &mut CatalogResult) {
         self.search(true);
-        let found = (0..self.searches.len()).filter(|index| !self.is_shadowed(*index));
-        let found = found.filter_map(|index| {
-            let hunt = &self.searches[index];
-            let version = hunt.found.iter().flatten().next()?;
-            package(self.set.rule(hunt.rule)?, version)
-        });
-        found.collect()
+
+        for (index, search) in self.searches.iter().enumerate() {
+            let Some(rule) = self.set.rule(search.rule) else { continue };
+            if !search.is_identified() || self.is_shadowed(index) {
+                continue;
+            }
+
+            if let Some(package) = search.version().and_then(|version| package(rule, version)) {
+                result.packages.push(package);
+            } else if search.matches.contains(&Match::Marker)
+                && !result.packages.iter().any(|package| has_version_of(package, rule))
+            {
+                let message = format!(
+                    "{} was recognized, but its version could not be read, so it was not matched",
+                    rule.package
+                );
+                let place = format!("/{}", self.path);
+                result.problems.push(Problem::degraded(PROGRAM_VERSION_UNKNOWN, place, message));
+            }
+        }
     }
 }
 
-/// Returns the first valid version in the window. A match that reaches the end of the window may be
+/// Returns true if another package in the same file gives the version of the rule's product.
+fn has_version_of(package: &Package, rule: &Rule) -> bool {
+    // The product is a dependency if a generated main module wraps it, as in Caddy's releases.
+    let is_major = |part: &str| part.strip_prefix('v').is_some_and(|it| it.parse::<u32>().is_ok());
+    let name = package.name.rsplit('/').find(|part| !is_major(part));
+    let is_main = matches!(package.details, PackageDetails::Go { main: true, .. });
+
+    let has_version = package.version.contains(|c: char| c.is_ascii_digit());
+    has_version
+        && (is_main || package.kind == PackageKind::Binary || name == Some(rule.package.as_str()))
+}
+
+/// Returns the valid versions in the window. A match that reaches the end of the window may be
 /// incomplete. Unless this is the last window, such a match is skipped here and found again in the
 /// next window.
-fn version(regex: &Regex, window: &[u8], is_last: bool, number: &str) -> Option<String> {
-    let complete = |end: usize| is_last || end < window.len();
-    regex.captures_iter(window).find_map(|captures| {
-        let whole = captures.get(0).filter(|whole| complete(whole.end()))?;
-        let version = captures.name("version").filter(|_| !whole.is_empty())?.as_bytes();
-        let fits = (1..=CLASSIFIER_VERSION_BYTES_MAX).contains(&version.len());
-        let version = std::str::from_utf8(version).ok().filter(|_| fits)?;
-        is_in_series(version, number).then(|| version.to_owned())
-    })
+fn versions<'a>(
+    regex: &'a Regex,
+    window: &'a [u8],
+    is_last: bool,
+    series: &'a str,
+) -> impl Iterator<Item = &'a str> {
+    let mut start = 0;
+    let matches = std::iter::from_fn(move || {
+        let captures = (start < window.len()).then(|| regex.captures_at(window, start))??;
+        let whole = captures.get(0)?;
+
+        // One zero byte both ends a C string and precedes the next.
+        let shared_bytes = usize::from(whole.as_bytes().ends_with(b"\0"));
+        start = (whole.end() - shared_bytes).max(whole.start() + 1);
+        Some(captures.name("version").filter(|_| is_last || whole.end() < window.len()))
+    });
+
+    matches
+        .flatten()
+        .filter(|version| (1..=CLASSIFIER_VERSION_BYTES_MAX).contains(&version.len()))
+        .filter_map(|version| std::str::from_utf8(version.as_bytes()).ok())
+        .filter(move |version| is_in_series(version, series))
 }
 
 /// Returns true if a version belongs to the series `number`: 3.11.2 belongs to 3.11, but not to
