@@ -363,6 +363,7 @@ pub const CATALOGERS: &[Cataloger] = &[
     gemfile::CATALOGER,
     php::composer_installed::CATALOGER,
     php::composer_lock::CATALOGER,
+    php::drupal::CATALOGER,
     php::pear::CATALOGER,
     dotnet::deps::CATALOGER,
     dotnet::nuget_lock::CATALOGER,

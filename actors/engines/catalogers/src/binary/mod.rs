@@ -40,15 +40,18 @@ use super::CatalogResult;
 use std::sync::Arc;
 
 /// Incremented when a classifier changes, or when the output for the same input changes.
-pub const VERSION: u32 = 14;
+pub const VERSION: u32 = 15;
 
 /// The `evidence` value of a binary identified by a package note.
 pub const ELF_NOTE: &str = "elf-note";
 
-/// Returns true if a file may be a binary, based on its tar header alone. The file must not be
-/// tiny, and must be executable, named like a library, or a script that a classifier reads.
+/// Returns true if a file may be a binary, based on its tar header alone. The file must be a
+/// script that a classifier reads, or else be executable or named like a library, and not tiny.
 #[must_use]
 pub fn wants(path: &str, mode: u32, size: u64) -> bool {
+    if built_in().wants_text(path, size) {
+        return true;
+    }
     if size < FILE_BYTES_MIN {
         return false;
     }
@@ -56,9 +59,6 @@ pub fn wants(path: &str, mode: u32, size: u64) -> bool {
         return true;
     }
     let name = path.rsplit('/').next().unwrap_or(path);
-    if built_in().wants_text(name) {
-        return true;
-    }
     let extension = name.rsplit_once('.').map_or("", |(_, extension)| extension);
     ["so", "exe", "dll", "dylib", "node", "pyd"]
         .iter()
@@ -96,8 +96,7 @@ impl BinaryScanner {
     /// Like [`Self::new`], with a custom set of classifiers.
     #[must_use]
     pub fn with_classifiers(path: &str, set: &Arc<Classifiers>) -> Self {
-        let name = path.rsplit('/').next().unwrap_or(path);
-        let classify = ClassifierScan::of(set, name);
+        let classify = ClassifierScan::of(set, path);
         Self { path: path.to_owned(), state: State::Head(Vec::new()), classify, product: None }
     }
 
@@ -169,7 +168,9 @@ impl BinaryScanner {
             State::Script => CatalogResult::default(),
             State::Head(_) | State::Dropped => return CatalogResult::default(),
         };
-        found.packages.extend(self.classify.into_iter().flat_map(|classify| classify.finish()));
+        if let Some(classify) = self.classify {
+            classify.finish(&mut found);
+        }
         // The version resource is a fallback: other sources give a better name and CPE.
         if let Some(product) = self.product.filter(|_| found.packages.is_empty()) {
             product.finish(&self.path, &mut found);
