@@ -104,3 +104,16 @@ fn the_sbom_of_another_tool_is_a_gap_for_executables() {
     assert!(run.stderr.contains("sbom_foreign"), "{run:?}");
     assert_eq!(scan(&home, "--fail-on-unidentified=package").code, 0);
 }
+
+#[test]
+fn an_sbom_of_an_earlier_release_does_not_pass() {
+    let home = home();
+    let mut sbom = home.ok(&["scan", "app.tar", "-o", "kedge-sbom"]).json();
+    sbom["generator"]["version"] = json!("0.20.0+0123456789ab");
+    std::fs::write(home.path("app.json"), sbom.to_string()).unwrap();
+
+    let run = scan(&home, "--fail-on-unidentified=executable -o json");
+
+    assert_eq!(run.code, 1);
+    assert_eq!(run.json()["notChecked"][0]["code"], "executables_not_listed");
+}

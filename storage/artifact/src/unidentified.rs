@@ -6,6 +6,10 @@ use crate::problem::{
     ENTRY_POINT_UNIDENTIFIED, EXECUTABLE_UNIDENTIFIED, EXECUTABLES_CUT, PRODUCT_UNKNOWN, Problem,
     SBOM_FOREIGN,
 };
+use crate::sbom::Sbom;
+
+/// The first release that lists unidentified executables is 0.21.
+const FIRST_MINOR_VERSION: u32 = 21;
 
 /// Code of the matcher's report that it has omitted problems.
 const PROBLEMS_TRUNCATED: &str = "problems_truncated";
@@ -88,6 +92,18 @@ impl<'a> Unidentified<'a> {
         let (name, path) = package.split_at(package.find(" /").unwrap_or(package.len()));
         Some(Self { kind, name, path: path.trim_start(), problem })
     }
+}
+
+/// Returns a gap if `kinds` selects executables, but the SBOM is from a release that lists none.
+#[must_use]
+pub fn outdated_gap(sbom: &Sbom, kinds: &[UnidentifiedKind]) -> Option<Problem> {
+    let (minor, _) = sbom.generator.version.strip_prefix("0.")?.split_once('.')?;
+    let is_outdated =
+        sbom.generator.name == "kedge" && minor.parse::<u32>().ok()? < FIRST_MINOR_VERSION;
+
+    let what = "the SBOM is from a release that does not list unidentified executables; analyze the target again";
+    (is_outdated && UnidentifiedKind::EntryPoint.is_selected_by(kinds))
+        .then(|| Problem::degraded("executables_not_listed", "", what))
 }
 
 /// Lists the unidentified software in the problems of an SBOM and its matches, entry point first.

@@ -3,7 +3,9 @@
 use crate::installations::Installations;
 use crate::limits::UNIDENTIFIED_EXECUTABLES_MAX;
 use crate::stack::{Place, Stack, VisibleEntry};
-use kedge_artifact::problem::{ENTRY_POINT_UNIDENTIFIED, EXECUTABLE_UNIDENTIFIED, Problem};
+use kedge_artifact::problem::{
+    ENTRY_POINT_UNIDENTIFIED, EXECUTABLE_UNIDENTIFIED, EXECUTABLES_CUT, Problem,
+};
 use kedge_catalogers::binary::{NATIVE_IMAGE_NOT_READ, PACKED_NOT_READ, PROGRAM_VERSION_UNKNOWN};
 use std::collections::HashSet;
 
@@ -81,7 +83,7 @@ pub(crate) fn account(
             "unidentified executables that are not listed: {omitted_count} (limit: \
              {UNIDENTIFIED_EXECUTABLES_MAX})"
         );
-        problems.push(Problem::info("executables_cut", "", what));
+        problems.push(Problem::info(EXECUTABLES_CUT, "", what));
     }
 }
 

@@ -4,7 +4,7 @@ use super::data::Query;
 use super::gaps;
 use kedge_artifact::finding::Matches;
 use kedge_artifact::problem::{Problem, ProblemSeverity};
-use kedge_artifact::unidentified::{Unidentified, UnidentifiedKind, unidentified};
+use kedge_artifact::unidentified::{Unidentified, UnidentifiedKind, outdated_gap, unidentified};
 
 pub(super) fn parse_kind(text: &str) -> Result<UnidentifiedKind, String> {
     UnidentifiedKind::parse(&text.replace('-', "_"))
@@ -26,6 +26,7 @@ pub(super) fn gaps(query: &Query<'_>, matches: &Matches) -> Vec<Problem> {
     remarks
         .filter(|remark| kinds.iter().any(|kind| kind.is_hidden_by(remark)))
         .map(as_gap)
+        .chain(outdated_gap(&query.content.sbom, kinds))
         .collect()
 }
 

@@ -89,7 +89,7 @@ pub(super) const CLASSIFIER_SCRIPT_BYTES_MIN: u64 = 5;
 /// Length of a version that a pattern extracts.
 pub(super) const CLASSIFIER_VERSION_BYTES_MAX: usize = 64;
 
-/// Size of a classifier file. The built-in file is about 45 KB.
+/// Size of a classifier file. The built-in classifiers take about 45 KB.
 pub(super) const CLASSIFIER_BYTES_MAX: usize = 1 << 20;
 
 /// Classifiers per set.

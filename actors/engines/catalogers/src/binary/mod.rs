@@ -32,7 +32,7 @@ mod sections;
 #[cfg(test)]
 mod tests;
 
-pub use self::classify::{BUILT_IN, ClassifierError, Classifiers, UserClassifiers, built_in};
+pub use self::classify::{ClassifierError, Classifiers, UserClassifiers, built_in};
 pub use self::embedded::{NATIVE_IMAGE_NOT_READ, PACKED_NOT_READ};
 
 use self::classify::ClassifierScan;

@@ -83,6 +83,23 @@ pub(crate) fn combine(
         let others = statements.get(&subject(hit.vulnerability(), hit.affected()));
         !author.zip(others).is_some_and(|(author, others)| is_overruled(hit, author, others))
     });
+    keep_latest(hits);
+}
+
+/// Keeps the hits of the latest source that reports each CVE, which then supplies the fix.
+fn keep_latest(hits: &mut Vec<Hit<'_>>) {
+    let author = |hit: &Hit<'_>| {
+        Author::of(hit.vulnerability(), hit.affected())
+            .filter(|_| hit.lookup.level == Level::Product)
+    };
+
+    let mut latest: HashMap<String, Option<Author>> = HashMap::new();
+    for hit in hits.iter() {
+        let known = latest.entry(hit.vulnerability().id.clone()).or_default();
+        *known = author(hit).max(*known);
+    }
+
+    hits.retain(|hit| author(hit).is_none() || author(hit) == latest[&hit.vulnerability().id]);
 }
 
 /// Returns the CVE and a name that all CPEs of the row's product share.
@@ -126,8 +143,7 @@ fn is_overruled(hit: &Hit<'_>, author: Author, statements: &[Statement<'_>]) -> 
             && ranges(later).next().is_some()
             && ranges(later).all(|range| installed.precedes(range));
 
-        reports(later)
-            || is_for_other_systems
+        is_for_other_systems
             || is_introduced_later
             || ranges(later).any(|range| installed.is_fixed_by(range))
     })

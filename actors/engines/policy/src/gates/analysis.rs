@@ -4,7 +4,7 @@ use super::{CannotEvaluate, Dependency, Gate, Param, Rule, Sink, State, Trigger,
 use crate::document::PolicyRule;
 use crate::items::Items;
 use kedge_artifact::problem::Problem;
-use kedge_artifact::unidentified::{UnidentifiedKind, unidentified};
+use kedge_artifact::unidentified::{UnidentifiedKind, outdated_gap, unidentified};
 use std::collections::BTreeMap;
 
 pub const GATE: Gate = Gate {
@@ -84,6 +84,9 @@ fn unidentified_software(rule: &Rule<'_>, sink: &mut Sink<'_, '_>) -> Result<(),
 
     if rule.facts.matches.is_none() && kinds.contains(&UnidentifiedKind::Package) {
         return Err(CannotEvaluate::because("vulnerability data is not available"));
+    }
+    if let Some(gap) = outdated_gap(rule.facts.sbom, &kinds) {
+        return Err(CannotEvaluate::because(gap.message.as_str()));
     }
     match rule.facts.problems().find(|remark| kinds.iter().any(|kind| kind.is_hidden_by(remark))) {
         Some(remark) => Err(CannotEvaluate::because(remark.message.as_str())),

@@ -11,11 +11,13 @@ pub(super) use read::from_bytes;
 pub(super) use write::to_bytes;
 
 /// Returns true for a gap, for a remark that is a gap if development packages are checked, and for
-/// a remark about a Java archive that was not fully identified.
+/// a remark about software that was not fully identified.
 pub(super) fn keeps(problem: &kedge_artifact::problem::Problem) -> bool {
     problem.is_gap()
         || problem.code.starts_with("development_")
         || problem.code == kedge_artifact::java::CLASSES_NOT_IDENTIFIED
+        || problem.code == kedge_artifact::problem::EXECUTABLES_CUT
+        || kedge_artifact::unidentified::UnidentifiedKind::of_code(&problem.code).is_some()
 }
 
 /// The content of `descriptor.configuration`, which Syft's schema leaves to the tool.

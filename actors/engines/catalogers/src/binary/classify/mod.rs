@@ -1,7 +1,7 @@
 //! Classifiers identify a binary and its version from its file name and a pattern over its bytes.
 //! They cover binaries that no package manager installed.
 //!
-//! Classifiers are data: [`BUILT_IN`] plus user files in the same format. `rules` parses and
+//! Classifiers are data: those of the product catalog, plus user files. `rules` parses and
 //! validates them, and `scan` applies them to a file. Matching takes time linear in the file size
 //! for any pattern.
 
@@ -15,12 +15,9 @@ pub(super) use self::scan::ClassifierScan;
 
 use std::sync::{Arc, LazyLock};
 
-/// TOML source of the built-in classifiers.
-pub const BUILT_IN: &str = include_str!("../../../data/classifiers.toml");
-
 static PARSED: LazyLock<Arc<Classifiers>> = LazyLock::new(|| {
-    // A test fully validates this file, so the empty fallback occurs only in a broken build.
-    Arc::new(Classifiers::of_text(BUILT_IN).unwrap_or_default())
+    // A test fully validates the catalog, so the empty fallback occurs only in a broken build.
+    Arc::new(Classifiers::of_catalog().unwrap_or_default())
 });
 
 /// The built-in classifiers, combined with those from an optional user file.
@@ -43,7 +40,7 @@ impl UserClassifiers {
     pub fn parse(bytes: &[u8]) -> Result<Self, ClassifierError> {
         let own = Classifiers::parse(bytes)?;
         let names = own.names().map(str::to_owned).collect();
-        let all = Arc::new(Classifiers::of_text(BUILT_IN)?.extended(own)?);
+        let all = Arc::new(Classifiers::of_catalog()?.extended(own)?);
         let text = String::from_utf8_lossy(bytes).into_owned();
         Ok(Self(Some(Arc::new(UserFile { text, own: names, all }))))
     }

@@ -168,8 +168,12 @@ impl Classifiers {
         }
         let text =
             std::str::from_utf8(bytes).map_err(|error| ClassifierError::Form(error.to_string()))?;
-        let parsed = Self::of_text(text)?;
-        for rule in &parsed.rules {
+        Self::of_text(text)?.compiled()
+    }
+
+    /// Compiles every pattern, to report the invalid ones.
+    pub(super) fn compiled(self) -> Result<Self, ClassifierError> {
+        for rule in &self.rules {
             for pattern in &rule.patterns {
                 if let Err(what) = pattern.regex() {
                     let (name, what) = (rule.name.clone(), what.to_owned());
@@ -177,11 +181,36 @@ impl Classifiers {
                 }
             }
         }
-        Ok(parsed)
+        Ok(self)
+    }
+
+    /// Returns the classifiers of the product catalog. Each takes its package, package URL, CPEs and
+    /// default name from its product.
+    pub(super) fn of_catalog() -> Result<Self, ClassifierError> {
+        let mut rows = Vec::new();
+        for product in kedge_products::catalog().products() {
+            for mut table in product.classifiers.iter().cloned() {
+                table.entry("name").or_insert_with(|| product.name.clone().into());
+                table.insert("package".to_owned(), product.name.clone().into());
+                table.insert("purl".to_owned(), product.purl().into());
+                table.insert(
+                    "cpes".to_owned(),
+                    [&product.cpes[..], &product.includes].concat().into(),
+                );
+
+                rows.push(
+                    table
+                        .try_into::<Row>()
+                        .map_err(|error| ClassifierError::Form(error.to_string()))?,
+                );
+            }
+        }
+
+        Self::of_rows(rows, kedge_products::SOURCE)
     }
 
     /// Like [`Self::parse`], without compiling the patterns.
-    pub(super) fn of_text(text: &str) -> Result<Self, ClassifierError> {
+    fn of_text(text: &str) -> Result<Self, ClassifierError> {
         let file: File =
             toml::from_str(text).map_err(|error| ClassifierError::Form(error.to_string()))?;
         if file.format != 1 {
@@ -191,9 +220,13 @@ impl Classifiers {
         if file.classifiers.len() > CLASSIFIERS_MAX {
             return Err(ClassifierError::Limit("2000 classifiers"));
         }
+        Self::of_rows(file.classifiers, text)
+    }
+
+    fn of_rows(rows: Vec<Row>, text: &str) -> Result<Self, ClassifierError> {
         let mut names = HashSet::new();
         let mut rules = Vec::new();
-        for row in file.classifiers {
+        for row in rows {
             let name = row.name.clone();
             let fail = |what: String| ClassifierError::Classifier { name: name.clone(), what };
             if !names.insert(row.name.clone()) {

@@ -7,6 +7,7 @@ use super::super::limits::{
     CLASSIFIER_OVERLAP_BYTES, CLASSIFIER_VERSION_BYTES_MAX, CLASSIFIER_WINDOW_BYTES,
 };
 use super::rules::{Classifiers, Role, Rule};
+use crate::binary::PROGRAM_VERSION_UNKNOWN;
 use crate::places::file_name;
 use crate::{CatalogResult, blank, cpe};
 use kedge_artifact::package::{Package, PackageDetails, PackageKind};
@@ -14,10 +15,6 @@ use kedge_artifact::problem::Problem;
 use kedge_artifact::purl::{PurlParts, build};
 use regex::bytes::Regex;
 use std::sync::Arc;
-
-/// Problem code for a known program whose version cannot be read. The first word of the message is
-/// the package name.
-const PROGRAM_VERSION_UNKNOWN: &str = "program_version_unknown";
 
 /// Search state of the classifiers for one file.
 pub(in super::super) struct ClassifierScan {

@@ -45,14 +45,14 @@ fn rows(packages: &[Package]) -> Vec<String> {
 
 #[test]
 fn built_in_classifiers_are_valid_and_versioned() {
-    let set = Classifiers::parse(BUILT_IN.as_bytes()).unwrap();
+    let set = Classifiers::of_catalog().unwrap().compiled().unwrap();
     assert!(set.names().count() > 50);
     // When the data changes, update the digest and increment VERSION, which is part of cache keys.
-    assert_eq!(Digest::of(BUILT_IN.as_bytes()).short(), DATA_DIGEST);
+    assert_eq!(Digest::of(kedge_products::SOURCE.as_bytes()).short(), DATA_DIGEST);
     assert_eq!(built_in().names().count(), set.names().count());
 }
 
-const DATA_DIGEST: &str = "1cfdcffcd48f";
+const DATA_DIGEST: &str = "3b25f5e726a1";
 
 #[test]
 fn every_example_has_its_version() {
@@ -264,7 +264,7 @@ purl = "pkg:generic/bash"
 
 #[test]
 fn users_add_and_replace() {
-    let base = Classifiers::parse(BUILT_IN.as_bytes()).unwrap();
+    let base = Classifiers::of_catalog().unwrap();
     let (count, digest) = (base.names().count(), base.digest().to_owned());
     let set = base.extended(Classifiers::parse(OWN.as_bytes()).unwrap()).unwrap();
     assert_eq!(set.names().count(), count + 1);

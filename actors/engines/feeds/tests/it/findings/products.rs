@@ -204,3 +204,13 @@ fn a_lower_fix_in_the_same_line_does_not_hide_the_vendors_range() {
 
     assert_eq!(reported(&documents, "f5:nginx", "1.28.10 1.28.11"), "1.28.10");
 }
+
+#[test]
+fn the_vendors_range_remains_when_an_override_narrows_nvds() {
+    let documents = [
+        nginx_record(&[("1.28.0", "1.28.2")], &analysis("f5:nginx", &[("", "1.29.5")])),
+        nvd_override(ADDITION, &analysis("f5:nginx", &[("1.29.0", "1.29.5")])),
+    ];
+
+    assert_eq!(reported(&documents, "f5:nginx", "1.27.0 1.28.1"), "1.28.1");
+}
