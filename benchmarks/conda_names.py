@@ -5,7 +5,7 @@ usage: conda_names.py KEDGECTL MAPPING PROJECTS
 
 MAPPING is conda-forge's compressed_mapping.json from prefix-dev/parselmouth. PROJECTS lists the projects that have
 advisories, one on each line: the directories below vulns/ in pypa/advisory-database. Each project gets one advisory, and
-every Conda package is scanned without a build string. Prints a table for results_page.py.
+every Conda package is scanned without a build string. Updates results/accuracy.md.
 """
 
 import hashlib
@@ -17,6 +17,8 @@ import sys
 import tempfile
 from collections import defaultdict
 from pathlib import Path
+
+import results_page
 
 
 def normalized(name: str) -> str:
@@ -72,4 +74,5 @@ def main(kedgectl: str, mapping_path: str, projects_path: str) -> None:
 if __name__ == "__main__":
     if len(sys.argv) != 4:
         sys.exit(__doc__)
-    main(*sys.argv[1:])
+    with results_page.recording("conda_names", sys.argv[1]):
+        main(*sys.argv[1:])

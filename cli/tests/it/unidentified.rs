@@ -117,3 +117,18 @@ fn an_sbom_of_an_earlier_release_does_not_pass() {
     assert_eq!(run.code, 1);
     assert_eq!(run.json()["notChecked"][0]["code"], "executables_not_listed");
 }
+
+#[test]
+fn a_scan_without_the_binary_cataloger_does_not_pass() {
+    let run = home().run(&[
+        "scan",
+        "app.tar",
+        "--catalogers=-binary",
+        "--fail-on-unidentified=entry-point",
+        "-o",
+        "json",
+    ]);
+
+    assert_eq!(run.code, 1);
+    assert!(run.json()["notChecked"].to_string().contains("executables_not_listed"));
+}

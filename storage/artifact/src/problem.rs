@@ -14,6 +14,9 @@ pub const EXECUTABLE_UNIDENTIFIED: &str = "executable_unidentified";
 /// Code of the remark that more executables are unidentified than the SBOM lists.
 pub const EXECUTABLES_CUT: &str = "executables_cut";
 
+/// Code of the remark that an analysis did not look for unidentified executables.
+pub const EXECUTABLES_NOT_LISTED: &str = "executables_not_listed";
+
 /// Code of the remark that a package was looked up only under names that no feed contains.
 pub const PRODUCT_UNKNOWN: &str = "product_unknown";
 

@@ -3,8 +3,8 @@
 //! No advisory can match such software. It is not a gap, because it is often the user's own.
 
 use crate::problem::{
-    ENTRY_POINT_UNIDENTIFIED, EXECUTABLE_UNIDENTIFIED, EXECUTABLES_CUT, PRODUCT_UNKNOWN, Problem,
-    SBOM_FOREIGN,
+    ENTRY_POINT_UNIDENTIFIED, EXECUTABLE_UNIDENTIFIED, EXECUTABLES_CUT, EXECUTABLES_NOT_LISTED,
+    PRODUCT_UNKNOWN, Problem, SBOM_FOREIGN,
 };
 use crate::sbom::Sbom;
 
@@ -62,8 +62,12 @@ impl UnidentifiedKind {
     #[must_use]
     pub fn is_hidden_by(self, remark: &Problem) -> bool {
         match self {
-            Self::EntryPoint => remark.code == SBOM_FOREIGN,
-            Self::Executable => remark.code == SBOM_FOREIGN || remark.code == EXECUTABLES_CUT,
+            Self::EntryPoint => {
+                remark.code == SBOM_FOREIGN || remark.code == EXECUTABLES_NOT_LISTED
+            }
+            Self::Executable => {
+                Self::EntryPoint.is_hidden_by(remark) || remark.code == EXECUTABLES_CUT
+            }
             Self::Package => remark.code == PROBLEMS_TRUNCATED,
         }
     }
@@ -103,7 +107,7 @@ pub fn outdated_gap(sbom: &Sbom, kinds: &[UnidentifiedKind]) -> Option<Problem> 
 
     let what = "the SBOM is from a release that does not list unidentified executables; analyze the target again";
     (is_outdated && UnidentifiedKind::EntryPoint.is_selected_by(kinds))
-        .then(|| Problem::degraded("executables_not_listed", "", what))
+        .then(|| Problem::degraded(EXECUTABLES_NOT_LISTED, "", what))
 }
 
 /// Lists the unidentified software in the problems of an SBOM and its matches, entry point first.

@@ -49,7 +49,13 @@ impl<'a> Squash<'a> {
 
         while let Some(file) = used.pop() {
             let Some(target) = stack.resolve(&file.path) else { continue };
-            let Some(download) = download_of(downloads, &target) else { continue };
+
+            // In a directory, an absolute link starts with the directory's own path on the host.
+            let suffixes = target.match_indices('/').map(|(slash, _)| &target[slash + 1..]);
+            let mut paths = [&*target].into_iter().chain(suffixes.filter(|_| self.is_directory));
+            let Some(download) = paths.find_map(|path| download_of(downloads, path)) else {
+                continue;
+            };
 
             // Conda never installs a package's recipe and tests.
             if downloads.remove(download) == Some("conda") && !download.ends_with("/info") {

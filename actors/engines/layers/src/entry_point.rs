@@ -6,6 +6,7 @@ use crate::links::{normalize_path, split};
 use crate::manifest::ImageConfig;
 use crate::stack::{Stack, VisibleEntry};
 use kedge_artifact::image::FileKind;
+use kedge_catalogers::limits::PATH_BYTES_MAX;
 
 /// The `PATH` that container runtimes use if the image sets none.
 const DEFAULT_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
@@ -56,7 +57,7 @@ impl EntryPoint {
         while let Some(word) = words.next() {
             if is_shell && word.starts_with('-') && !word.starts_with("--") && word.contains('c') {
                 let script = words.next().map_or("", String::as_str);
-                entry_point.add_script(script);
+                entry_point.add_script(script, &config.env);
 
                 // The shell passes the remaining words only on request.
                 if !script.contains("$@") {
@@ -73,19 +74,30 @@ impl EntryPoint {
     }
 
     /// Adds the last command of a shell script. Earlier commands only prepare for it.
-    fn add_script(&mut self, script: &str) {
-        let commands = script.split([';', '\n']).flat_map(|list| list.split("&&")).map(str::trim);
+    fn add_script(&mut self, script: &str, environment: &[String]) {
+        let mut quote = None;
+        let ends_command = |c: char| {
+            if quote == Some(c) {
+                quote = None;
+            } else if quote.is_none() && matches!(c, '"' | '\'') {
+                quote = Some(c);
+            }
+            quote.is_none() && matches!(c, ';' | '\n')
+        };
+        let commands = script.split(ends_command).flat_map(|list| list.split("&&")).map(str::trim);
 
         let mut last = "";
         for command in commands.filter(|it| !it.is_empty()).take(ENTRY_POINT_WORDS_MAX) {
             match command.strip_prefix("cd ") {
-                Some(directory) => self.working_directory = self.absolute(unquoted(directory)),
+                Some(directory) => {
+                    self.working_directory = self.absolute(&expanded(directory, environment))
+                }
                 None => last = command,
             }
         }
 
         let words = last.split_whitespace().take(ENTRY_POINT_WORDS_MAX);
-        self.words.extend(words.map(|word| unquoted(word).to_owned()));
+        self.words.extend(words.map(|word| expanded(word, environment)));
     }
 
     /// Returns the first native executable of the command line that is not a wrapper.
@@ -133,8 +145,18 @@ impl EntryPoint {
     }
 }
 
-fn unquoted(word: &str) -> &str {
-    word.trim_matches(['"', '\'', ' '])
+/// Removes the quotes of a word, and replaces each path component that is a variable of the image.
+fn expanded(word: &str, environment: &[String]) -> String {
+    let word = word.trim().replace(['"', '\''], "");
+    let value = |component: &str| {
+        let name = component.strip_prefix('$')?.trim_matches(['{', '}']);
+        let value =
+            environment.iter().rev().find_map(|it| it.strip_prefix(name)?.strip_prefix('='));
+        value.filter(|value| value.len() <= PATH_BYTES_MAX)
+    };
+
+    let components = word.splitn(ENTRY_POINT_WORDS_MAX, '/');
+    components.map(|component| value(component).unwrap_or(component)).collect::<Vec<_>>().join("/")
 }
 
 fn is_wrapper(name: &str) -> bool {

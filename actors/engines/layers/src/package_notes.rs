@@ -1,5 +1,5 @@
-//! Deduplicates binaries identified by an ELF package note (`catalogers/binary/notes.rs`) against
-//! the installed packages.
+//! Deduplicates binaries identified by a classifier or by an ELF package note
+//! (`catalogers/binary/notes.rs`) against the installed packages.
 
 use crate::merged::{Key, Sighting};
 use kedge_artifact::package::{Package, PackageDetails, PackageId, PackageKind};
@@ -7,6 +7,7 @@ use kedge_catalogers::binary::ELF_NOTE;
 use std::collections::{BTreeMap, HashMap};
 
 const LIBCRYPTO: &str = "classifier:libcrypto";
+const DRUPAL: &str = "classifier:drupal";
 
 /// Removes binaries whose note names an installed package or its source package. The note records
 /// the package that a file was built for, while the database records the installed package. If the
@@ -39,6 +40,19 @@ pub(crate) fn remove_installed(
             is_of(noted, package.kind) && (Some(&package.id) == owner || is_version(noted, package))
         })
     });
+}
+
+/// Removes Drupal's classified copy if Composer has installed the same release, which would have
+/// every finding twice.
+pub(crate) fn remove_composed(others: &mut Vec<Sighting>) {
+    let packages = others.iter().map(|sighting| &sighting.package);
+    let cores = packages.filter(|it| {
+        it.kind == PackageKind::Composer && it.name == "drupal/core" && !it.development
+    });
+    let versions: Vec<String> = cores.map(|core| core.version.clone()).collect();
+
+    others
+        .retain(|it| !versions.contains(&it.package.version) || !has_evidence(&it.package, DRUPAL));
 }
 
 fn is_noted(package: &Package) -> bool {

@@ -83,6 +83,7 @@ impl<'a> Squash<'a> {
         leftovers.retain(|leftover| !owners.contains_key(&leftover.path));
         self.report_development_directories(test_directories, &leftovers);
         self.report(leftovers);
+        package_notes::remove_composed(&mut others);
         package_notes::remove_installed(&mut others, &merged, &owners);
         for sighting in others {
             let owner = owner_of(&merged, &sighting, owners.get(&sighting.path));

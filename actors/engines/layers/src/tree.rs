@@ -126,6 +126,16 @@ pub fn squash_while(
     squash.report_excluded(&options.excluded);
     squash.keep_layer_problems();
 
+    if !options.catalogers.reads_executables() {
+        let what =
+            "the binary cataloger is not selected, so unidentified executables are not listed";
+        squash.problems.push(Problem::info(
+            kedge_artifact::problem::EXECUTABLES_NOT_LISTED,
+            "",
+            what,
+        ));
+    }
+
     // The file list and the extras include download caches.
     let downloads = squash.take_downloads();
     let (packages, relationships) = squash.packages(distro.as_ref(), going_on);

@@ -70,7 +70,7 @@ pub use channels::{has_extended_support, has_fips_builds, shows_extended_support
 pub use coverage::{NVD_DATA_MISSING, lacks_rating};
 pub use dedupe::highest_epss;
 pub use headers::{KERNEL_HEADERS, KERNEL_HEADERS_SUPPRESSED};
-pub use matchers::java::JAVA_NOT_IDENTIFIED;
+pub use matchers::java::{JAVA_NOT_IDENTIFIED, VENDOR_RECORDS_MISSING};
 pub use matchers::kinds::{ecosystem_of, is_same_name, scheme_of};
 pub use names::{is_in_range, names};
 pub use needs::needed_scopes;

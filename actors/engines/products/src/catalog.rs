@@ -62,7 +62,8 @@ impl Catalog {
         self.products.get(*names.into_iter().find_map(|name| self.index().packages.get(name))?)
     }
 
-    /// Finds the product that a Java archive (`group:artifact`) represents.
+    /// Finds the product that a Java archive represents, by `group:artifact`. An archive without a
+    /// group, such as Kafka's, is found by its artifact ID.
     #[must_use]
     pub fn by_archive(&self, coordinates: &str) -> Option<&Product> {
         self.products.get(*self.index().archives.get(coordinates)?)
@@ -122,7 +123,9 @@ fn packages(product: &Product) -> Vec<String> {
 }
 
 fn archives(product: &Product) -> Vec<String> {
-    product.maven.clone()
+    let artifacts =
+        product.maven.iter().filter_map(|name| Some(name.split_once(':')?.1.to_owned()));
+    product.maven.iter().cloned().chain(artifacts).collect()
 }
 
 /// Many projects also give their own name as the vendor.

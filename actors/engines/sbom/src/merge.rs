@@ -6,6 +6,7 @@ use kedge_artifact::package::{LICENSES_MAX, LOCATIONS_MAX};
 use kedge_artifact::package::{Package, PackageId};
 use kedge_artifact::problem::Problem;
 use kedge_artifact::sbom::{Generator, Relationship, SBOM_SCHEMA, Sbom, Target, TargetKind};
+use kedge_artifact::unidentified::{UnidentifiedKind, outdated_gap};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -72,7 +73,11 @@ pub fn merge(documents: &[Document]) -> Result<MergedSbom, SbomError> {
                 relationships.insert(Relationship { from, to, kind: edge.kind });
             }
         }
-        problems.extend(sbom.problems.iter().cloned().map(|problem| Problem {
+
+        // The merged SBOM has a new generator, which would hide the age of this part.
+        let outdated = outdated_gap(sbom, &UnidentifiedKind::ALL)
+            .map(|gap| Problem::info(&gap.code, "", gap.message));
+        problems.extend(sbom.problems.iter().cloned().chain(outdated).map(|problem| Problem {
             place: format!("{}!{}", part.name, problem.place),
             ..problem
         }));

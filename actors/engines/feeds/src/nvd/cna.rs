@@ -171,7 +171,7 @@ impl Product {
     fn cataloged(&self, record: &VendorRecord<'_>) -> Option<&'static kedge_products::Product> {
         // A package in a registry may be a client library or an optional module.
         if let Some((_, package)) = packages::package(self) {
-            return catalog().by_archive(&package);
+            return catalog().by_archive(&package).filter(|_| package.contains(':'));
         }
 
         let repository = self.name.strip_prefix("https://github.com/");

@@ -78,3 +78,17 @@ fn symbolic_links_install_a_download_and_the_downloads_that_it_links_to() {
 
     assert_eq!(names(&squashed(&[&layer])), ["npm a 1.0.0", "npm b 1.0.0"]);
 }
+
+#[test]
+fn an_absolute_link_installs_a_download_in_a_scanned_directory() {
+    let metadata = ".cache/uv/archive-v0/a/six-1.dist-info/METADATA";
+    let mut layer = tar();
+    layer.file(metadata, "Name: six\nVersion: 1\n");
+    layer.symlink(".venv/six-1.dist-info/METADATA", &format!("/builds/shop/{metadata}"));
+
+    let mut directory = crate::support::image();
+    directory.kind = kedge_artifact::sbom::TargetKind::Directory;
+    let analysis = kedge_layers::tree::squash(&directory, &[layer.facts()], &Default::default());
+
+    assert_eq!(names(&analysis.unwrap()), ["python six 1"]);
+}

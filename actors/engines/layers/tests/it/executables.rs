@@ -104,6 +104,8 @@ fn the_entry_point_is_found_through_wrappers_and_links() {
         ("gosu|shop|server", server),
         ("/bin/sh|-ec|shop migrate && cd v1; A=1 exec './server' 2>&1|shop", server),
         ("sh|-c|exec \"$@\"|--|server", server),
+        ("sh|-c|exec \"${APP_HOME}\"/server", server),
+        ("sh|-c|server --dsn 'a=1;b=2'", server),
         ("sh", &["/usr/bin/sh"]),
         ("tool|server", &[]),
         ("tini|docker-entrypoint.sh", &[]),
@@ -113,7 +115,7 @@ fn the_entry_point_is_found_through_wrappers_and_links() {
         let entry_point = EntryPoint::of(&ImageConfig {
             entrypoint: words.next().into_iter().collect(),
             cmd: words.collect(),
-            env: vec!["PATH=/opt/bin:/bin".into()],
+            env: vec!["PATH=/opt/bin:/bin".into(), "APP_HOME=/srv/v1".into()],
             working_dir: "/srv".into(),
             ..ImageConfig::default()
         });
@@ -137,4 +139,21 @@ fn executables_over_the_limit_are_counted() {
 
     assert_eq!(places(&analysis, EXECUTABLE_UNIDENTIFIED).len(), 500);
     assert_eq!(places(&analysis, "executables_cut"), [""]);
+}
+
+#[test]
+fn drupal_is_listed_once_if_composer_installed_the_same_release() {
+    for (version, package_count) in [("10.3.6", 1), ("10.3.5", 2)] {
+        let mut layer = tar();
+        layer.file(
+            "app/vendor/composer/installed.json",
+            r#"{"packages": [{"name": "drupal/core", "version": "10.3.6"}]}"#,
+        );
+        layer.file(
+            "app/web/core/lib/Drupal.php",
+            format!("<?php\n  const VERSION = '{version}';\n"),
+        );
+
+        assert_eq!(squashed(&[&layer]).sbom.packages.len(), package_count);
+    }
 }

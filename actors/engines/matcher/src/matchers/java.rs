@@ -14,7 +14,7 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 use kedge_artifact::java::{CLASSES_NOT_IDENTIFIED, is_alike, is_organization, resembles, words};
-use kedge_artifact::package::{Package, PackageDetails};
+use kedge_artifact::package::{Package, PackageDetails, PackageKind};
 use kedge_artifact::problem::Problem;
 use kedge_artifact::sbom::Sbom;
 use kedge_products::{Product, catalog};
@@ -25,6 +25,9 @@ use crate::cpe::Name;
 
 /// Code of the remark about archives that could not be identified.
 pub const JAVA_NOT_IDENTIFIED: &str = "java_not_identified";
+
+/// Code of the remark that Java products were matched only against Maven's advisories.
+pub const VENDOR_RECORDS_MISSING: &str = "vendor_records_missing";
 
 /// Maximum length of the Java package name to compare. Real names are shorter.
 const PACKAGE_BYTES_MAX: usize = 200;
@@ -53,13 +56,30 @@ pub(super) fn plan<'a>(package: &'a Package, _: &'a Context<'a>) -> Plan<'a> {
 
 /// Returns the CPEs of the cataloged product that an archive represents.
 pub(crate) fn products(package: &Package) -> Vec<Name> {
-    let product = catalog().by_archive(&coordinates(package));
+    if package.kind != PackageKind::Java {
+        return Vec::new();
+    }
+
+    let coordinates = coordinates(package);
+    let product =
+        catalog().by_archive(inferred(package).map_or(&*coordinates, |(_, artifact)| artifact));
     let name = |cpe: &str| Name {
         product: cpe.to_owned(),
         version: Product::release(&package.version).to_owned(),
     };
 
     product.into_iter().flat_map(Product::all_cpes).map(name).collect()
+}
+
+/// Returns the remark for an SBOM with cataloged products that was matched without NVD.
+pub(crate) fn without_vendor_records(sbom: &Sbom) -> Option<Problem> {
+    let package = sbom.packages.iter().find(|it| !it.development && !products(it).is_empty())?;
+    let message = format!(
+        "without NVD's data, CVEs that GitHub has not reviewed yet are missing for Java products such \
+         as {}; sync the nvd feed, or scan with --fetch-nvd",
+        package.name
+    );
+    Some(Problem::info(VENDOR_RECORDS_MISSING, "", message))
 }
 
 /// Returns other ways to read a file name that may start with a group. The cataloger cannot tell

@@ -17,6 +17,7 @@ pub(super) fn keeps(problem: &kedge_artifact::problem::Problem) -> bool {
         || problem.code.starts_with("development_")
         || problem.code == kedge_artifact::java::CLASSES_NOT_IDENTIFIED
         || problem.code == kedge_artifact::problem::EXECUTABLES_CUT
+        || problem.code == kedge_artifact::problem::EXECUTABLES_NOT_LISTED
         || kedge_artifact::unidentified::UnidentifiedKind::of_code(&problem.code).is_some()
 }
 

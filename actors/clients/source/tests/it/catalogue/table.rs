@@ -227,7 +227,8 @@ pub(crate) const CASES: &[Case] = &[
         build: |at| one(at, debian().file("a.jar", zip(&[("other.txt", &jar_of("split"))], Some(&["listed.jar"])))) },
     Case { id: "E09", what: "Text file named .jar", promise: Any, expect: "ok 1",
         build: |at| one(at, debian().file("text.jar", "this is no archive")) },
-    Case { id: "E14", what: "Packed executable with invalid sizes", promise: Any, expect: "ok 1",
+    Case { id: "E14", what: "Packed executable with invalid sizes", promise: Any,
+        expect: "degraded 1 packed_executable_not_read",
         build: |at| {
             let mut elf = b"\x7fELF\x02\x01\x01\0\0\0\0\0\0\0\0\0\x02\0\x3e\0\x01\0\0\0".to_vec();
             elf.extend_from_slice(&[0xff; 200]);

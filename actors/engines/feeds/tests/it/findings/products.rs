@@ -184,6 +184,7 @@ fn the_record_of_a_java_product_applies_until_github_has_an_advisory() {
 
     assert_eq!(finding_count("org.apache.tomcat:tomcat-catalina", "CVE-2030-9999"), 1);
     assert_eq!(finding_count("org.apache.tomcat:tomcat-catalina", CVE), 0);
+    assert_eq!(finding_count("tomcat-catalina", "CVE-2030-9999"), 1);
     assert_eq!(finding_count("org.example:tomcat", "CVE-2030-9999"), 0);
 }
 
@@ -213,4 +214,15 @@ fn the_vendors_range_remains_when_an_override_narrows_nvds() {
     ];
 
     assert_eq!(reported(&documents, "f5:nginx", "1.27.0 1.28.1"), "1.28.1");
+}
+
+#[test]
+fn a_java_product_without_nvds_data_has_a_remark() {
+    let record = osv_record("GHSA-2030-aaaa-bbbb", "Maven", "org.example:other", "1.0");
+    let data = dataset(&[("osv", "Maven/all.zip", osv_archive(&[record]))]);
+
+    let matches =
+        super::scan(&data, "", package(PackageKind::Java, "org.apache.solr:solr-core", "9.0.0"));
+
+    assert_eq!(matches.problems[0].code, kedge_matcher::VENDOR_RECORDS_MISSING);
 }
