@@ -1,12 +1,12 @@
 #!/usr/bin/env python3
 """Counts the real programs that kedge and Syft identify without a package record.
 
-usage: programs.py KEDGECTL WORK_DIR
+usage: recognition.py KEDGECTL WORK_DIR
 needs: Debian on x86-64, micromamba, npm, and 10 GB in WORK_DIR
 makes: Markdown tables on standard output, and "Programs without a package record" in results/sbom.md. The exit
        status is 1 if kedge reports a wrong version, or nothing at all, for a sample.
 
-Each sample in programs.txt is unpacked without its package record, and is scanned as an image with one layer. No
+Each sample in recognition.txt is unpacked without its package record, and is scanned as an image with one layer. No
 sample is executed. WORK_DIR keeps the samples and Syft's results, so a second run only runs kedge.
 """
 
