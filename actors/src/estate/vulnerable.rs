@@ -12,14 +12,14 @@ use kedge_artifact::advisory::{
 use kedge_artifact::enrichment::Enrichment;
 use kedge_artifact::finding::{Finding, PackageFinding, Suppressed};
 use kedge_artifact::image::Platform;
-use kedge_artifact::package::{Package, PackageDetails, PackageId, PackageKind};
+use kedge_artifact::package::{Package, PackageId, PackageKind};
 use kedge_artifact::problem::Problem;
-use kedge_artifact::sbom::{Generator, SBOM_SCHEMA, Sbom, Target, TargetKind};
+use kedge_artifact::sbom::{Sbom, TargetKind};
 use kedge_artifact::time::Timestamp;
 use kedge_assess::{Adjustments, Finder};
 use kedge_estate::{Index, Numbers};
 use kedge_feeds::dataset::{Dataset, DatasetError};
-use kedge_matcher::{AdvisoryCache, MatchOptions};
+use kedge_matcher::{AdvisoryCache, MatchOptions, blank};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -232,16 +232,11 @@ pub(super) fn sbom<'a>(system: &System, rows: impl Iterator<Item = (usize, &'a R
     }
     let os = if system.is_windows { "windows" } else { "linux" };
     let platform = Platform { os: os.to_owned(), ..Platform::default() };
-    let (kind, platform) = (TargetKind::Image, Some(platform));
-    Sbom {
-        schema: SBOM_SCHEMA,
-        generator: Generator { name: String::new(), version: String::new() },
-        target: Target { kind, manifest: None, config: None, platform, layers: Vec::new() },
-        distro: system.distro.clone(),
-        packages,
-        problems: Vec::new(),
-        relationships: Vec::new(),
-    }
+
+    let mut sbom = blank::sbom(system.distro.clone(), packages);
+    sbom.target.kind = TargetKind::Image;
+    sbom.target.platform = Some(platform);
+    sbom
 }
 
 /// Returns the package of a row in the result of [`sbom`].
@@ -252,22 +247,7 @@ pub(super) fn package_of_row(sbom: &Sbom, number: usize) -> &Package {
 
 /// Returns a package that has only a name.
 fn named(name: &str, kind: PackageKind) -> Package {
-    Package {
-        id: PackageId(name.to_owned()),
-        name: name.to_owned(),
-        version: String::new(),
-        kind,
-        purl: String::new(),
-        architecture: None,
-        source: None,
-        licenses: Vec::new(),
-        locations: Vec::new(),
-        owned_by: None,
-        size: None,
-        origin: None,
-        development: false,
-        details: PackageDetails::None,
-    }
+    blank::package(kind, name, "")
 }
 
 /// An advisory source for bulk queries. It skips descriptions and, given a subject, omits other

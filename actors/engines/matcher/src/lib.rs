@@ -53,8 +53,7 @@ mod names;
 mod needs;
 pub mod probes;
 
-#[cfg(test)]
-mod testing;
+pub mod blank;
 
 use kedge_artifact::advisory::AdvisorySource;
 use kedge_artifact::finding::Matches;
@@ -84,7 +83,7 @@ pub use vex::attached::AttachedVex;
 
 /// Version of the matching rules, and part of the cache key for results. Increment it whenever the
 /// same inputs would produce a different result.
-pub const RULES_VERSION: &str = "18";
+pub const RULES_VERSION: &str = "19";
 
 #[derive(Debug, Clone, Default)]
 pub struct MatchOptions {

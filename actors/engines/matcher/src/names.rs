@@ -60,7 +60,7 @@ pub fn is_in_range(package: &Package, range: &str) -> Result<bool, VersionError>
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::package;
+    use crate::blank::package;
     use kedge_artifact::package::{PackageKind, SourcePackage};
 
     fn has(package: &Package, expected: &[&str]) {

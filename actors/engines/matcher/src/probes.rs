@@ -2,11 +2,11 @@
 //!
 //! A feed can change its meaning and still parse without a skipped record. Only a result shows that.
 
-use crate::{MatchOptions, distro, find_matches, support};
+use crate::{MatchOptions, blank, distro, find_matches, support};
 use kedge_artifact::advisory::{AdvisorySource, Scope, SeverityRank};
 use kedge_artifact::distro::Distro;
-use kedge_artifact::package::{Package, PackageDetails, PackageId, PackageKind};
-use kedge_artifact::sbom::{Generator, SBOM_SCHEMA, Sbom, Target, TargetKind};
+use kedge_artifact::package::{Package, PackageDetails, PackageKind};
+use kedge_artifact::sbom::Sbom;
 use kedge_artifact::time::Timestamp;
 use std::collections::BTreeSet;
 
@@ -231,35 +231,5 @@ fn sbom(scope: &Scope, kind: PackageKind, name: &str, version: &str) -> Sbom {
         Scope::Ecosystem { .. } => {}
     }
 
-    let package = Package {
-        id: PackageId(name.to_owned()),
-        name: name.to_owned(),
-        version: version.to_owned(),
-        kind,
-        purl: String::new(),
-        architecture: None,
-        source: None,
-        licenses: Vec::new(),
-        locations: Vec::new(),
-        owned_by: None,
-        development: false,
-        size: None,
-        origin: None,
-        details,
-    };
-    Sbom {
-        schema: SBOM_SCHEMA,
-        generator: Generator { name: "kedge".to_owned(), version: String::new() },
-        target: Target {
-            kind: TargetKind::Directory,
-            manifest: None,
-            config: None,
-            platform: None,
-            layers: Vec::new(),
-        },
-        distro,
-        packages: vec![package],
-        problems: Vec::new(),
-        relationships: Vec::new(),
-    }
+    blank::sbom(distro, vec![Package { details, ..blank::package(kind, name, version) }])
 }

@@ -230,7 +230,7 @@ mod tests {
     #[test]
     fn epochs_and_revisions_are_stripped() {
         let check = |kind, version: &str, expect: &str| {
-            let package = crate::testing::package(kind, "x", version);
+            let package = crate::blank::package(kind, "x", version);
             assert_eq!(upstream_version(&package), expect, "{version}");
         };
         check(PackageKind::Apk, "1.36.1-r15", "1.36.1");
