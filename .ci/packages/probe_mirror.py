@@ -195,7 +195,6 @@ def single_document(fix: Fix) -> Files:
             "github.com/anchore/nvd-data-overrides/archive/refs/heads/main.tar.gz",
             archive(f"main/data/{cve}.json", {"_annotation": {"cve_id": cve}, "cve": nvd(fix)}),
         ),
-        "minimos": ("packages.mini.dev/advisories/secdb/security.json", secdb(fix)),
         "echo": ("advisory.echohq.com/data.json", {package: {cve: {"fixed_version": version}}}),
         "oracle": ("linux.oracle.com/security/oval/com.oracle.elsa-all.xml.bz2", oval(fix)),
         "sles": (f"{suse}/suse.linux.enterprise.server.15.xml.bz2", oval(fix)),

@@ -14,6 +14,7 @@ use crate::pages::Pages;
 use crate::referenced;
 use crate::releases::{Releases, discover};
 use crate::site::{Site, blocking};
+use crate::successor::{self, Choice};
 use kedge_feeds::release_documents;
 use kedge_feeds::source::{
     AMAZON_2027, AMAZON_EXTRAS, ARCHIVE_LATEST, Document, Documents, Format, NVD_LOOKUPS, Paging,
@@ -38,6 +39,9 @@ pub(crate) struct Request {
 enum Method {
     /// Download the whole document if it has changed.
     Whole,
+    /// The document was downloaded while the documents were listed.
+    Cached(Note),
+    Successor,
     Listed(&'static Document),
     Pages(Paging),
     NvdYear(u16, Arc<RecentChanges>),
@@ -55,6 +59,17 @@ type LocatedContent = (Location, Content);
 pub(crate) async fn requests(site: &Site<'_>) -> Result<Vec<Request>, FetchError> {
     if let Some(documents) = crate::single::documents(site).await? {
         return Ok(documents.iter().map(|path| request(path, Method::Whole)).collect());
+    }
+
+    if let Documents::Listed([deprecated]) = site.source.documents
+        && let Some(path) = site.source.successor()
+    {
+        return Ok(vec![match successor::choose(site, deprecated.path, path).await? {
+            Choice::Deprecated(note) => {
+                request(deprecated.path, note.map_or(Method::Whole, Method::Cached))
+            }
+            Choice::Successor => request(path, Method::Successor),
+        }]);
     }
 
     Ok(match site.source.documents {
@@ -175,6 +190,8 @@ async fn document(
 
     let note = match &request.method {
         Method::Whole => site.packed(&request.document).await?,
+        Method::Cached(note) => Some(note.clone()),
+        Method::Successor => return successor_document(site, &request.document).await.map(Some),
         Method::Listed(document) if site.source.format == Format::TrustedRoot => {
             crate::tuf::trusted_root(site, document.path).await?
         }
@@ -203,6 +220,17 @@ async fn document(
         Method::Pointer(path) => referenced::latest(site, path).await?,
     };
     Ok(found(site, &request.document, note))
+}
+
+/// A missing successor is a failure, because the deprecated document is already outdated.
+async fn successor_document(site: &Site<'_>, path: &str) -> Result<LocatedContent, FetchError> {
+    let site = successor::site_of(site);
+    let note = site.retry_if_absent(true, || site.packed(path)).await?;
+
+    found(&site, path, note).ok_or_else(|| FetchError::Content {
+        place: site.base.join(path).to_string(),
+        what: "document was not found".into(),
+    })
 }
 
 /// Tries the feed's second base URL if the first fails. If both fail, returns the first error.

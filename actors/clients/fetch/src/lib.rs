@@ -35,6 +35,7 @@ mod records;
 mod referenced;
 mod releases;
 mod single;
+mod successor;
 mod tuf;
 
 mod guard;

@@ -200,3 +200,7 @@ pub const RANGE_GAP_BYTES: u64 = 8 << 10;
 
 /// Maximum size of a TUF repository's `timestamp.json`. Sigstore's is smaller than 1 KiB.
 pub const TUF_TIMESTAMP_BYTES: u64 = 16 << 10;
+
+/// Time without a change after which a deprecated document is replaced by its successor.
+/// Chainguard's secdb changes several times a day, and this outlasts a weekend.
+pub const DEPRECATED_IDLE_MS: i64 = 3 * 86_400_000;

@@ -163,7 +163,7 @@ fn corrected_version(version: &str) -> String {
 /// (`CVE-2017-7228 XSA-212`) and misspellings (`CVE 2018-16859`). A non-CVE ID is an alias only if
 /// the item has exactly one CVE. If the item has several CVEs, the non-CVE ID identifies the whole
 /// group and is not an alias.
-fn ids(item: &str) -> (Vec<String>, Vec<String>) {
+pub(crate) fn ids(item: &str) -> (Vec<String>, Vec<String>) {
     let mut cves: Vec<String> = Vec::new();
     let mut others: Vec<String> = Vec::new();
     // `CVE-????-?????` is a placeholder for an ID that has not been assigned yet.

@@ -18,6 +18,9 @@ pub(crate) struct ArchiveLimits {
     record: (&'static str, u64),
     /// Description and value of the size limit for all members together, in bytes.
     archive: (&'static str, u64),
+    member_count: usize,
+    /// File name prefix of the members that are records.
+    prefix: &'static str,
     /// File name suffix of the members that are records.
     suffix: &'static str,
 }
@@ -26,6 +29,8 @@ pub(crate) struct ArchiveLimits {
 const DEFAULT_LIMITS: ArchiveLimits = ArchiveLimits {
     record: ("record size in bytes", limits::RECORD_BYTES),
     archive: ("uncompressed size in bytes", limits::ARCHIVE_BYTES),
+    member_count: limits::ARCHIVE_RECORDS,
+    prefix: "",
     suffix: ".json",
 };
 
@@ -33,7 +38,15 @@ const DEFAULT_LIMITS: ArchiveLimits = ArchiveLimits {
 pub(crate) const LARGE: ArchiveLimits = ArchiveLimits {
     record: ("record size in bytes", limits::LARGE_RECORD_BYTES),
     archive: ("uncompressed size in bytes", limits::LARGE_ARCHIVE_BYTES),
-    suffix: ".json",
+    ..DEFAULT_LIMITS
+};
+
+/// For Chainguard's millions of small records. The archive also has an index of over 100 MB.
+pub(crate) const CHAINGUARD: ArchiveLimits = ArchiveLimits {
+    archive: LARGE.archive,
+    member_count: limits::CHAINGUARD_STATEMENTS,
+    prefix: "CGA-",
+    ..DEFAULT_LIMITS
 };
 
 /// For the errata of several RPM repositories.
@@ -87,15 +100,19 @@ pub(crate) fn each_record_within(
 }
 
 fn is_record(name: &str, room: ArchiveLimits) -> bool {
-    let mut folders = name.split('/').rev().skip(1);
-    name.ends_with(room.suffix) && !folders.any(|folder| folder == "index")
+    let mut parts = name.rsplit('/');
+    let file = parts.next().unwrap_or_default();
+
+    file.starts_with(room.prefix) && file.ends_with(room.suffix) && !parts.any(|it| it == "index")
 }
 
 fn limit_error((name, limit): (&'static str, u64)) -> ParseError {
     ParseError::Limit { name, limit }
 }
 
-const RECORDS: (&str, u64) = ("number of archive members", limits::ARCHIVE_RECORDS as u64);
+fn too_many_members(room: ArchiveLimits) -> ParseError {
+    limit_error(("number of archive members", room.member_count as u64))
+}
 
 /// A buffered reader that keeps its buffer on a seek, because the zip reader seeks to each member.
 struct SeekBuffer<'a> {
@@ -140,8 +157,8 @@ fn zip_records(
 ) -> Result<(), ParseError> {
     let damaged = |error: zip::result::ZipError| ParseError::Archive(error.to_string());
     let mut archive = zip::ZipArchive::new(SeekBuffer::new(input)?).map_err(damaged)?;
-    if archive.len() > limits::ARCHIVE_RECORDS {
-        return Err(limit_error(RECORDS));
+    if archive.len() > room.member_count {
+        return Err(too_many_members(room));
     }
     let (record, record_bytes) = room.record;
     let mut budget = room.archive.1;
@@ -191,8 +208,8 @@ fn tar_records(
     let mut members = 0;
     while let Some(member) = tar_header(&mut input)? {
         members += 1;
-        if members > limits::ARCHIVE_RECORDS {
-            return Err(limit_error(RECORDS));
+        if members > room.member_count {
+            return Err(too_many_members(room));
         }
         bytes.clear();
         let kept = member.size.min(record_bytes + 1);

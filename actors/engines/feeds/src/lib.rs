@@ -34,6 +34,7 @@ mod xml;
 mod alpine;
 mod arch;
 mod bodhi;
+mod chainguard;
 mod debian;
 mod echo;
 mod epss;

@@ -10,6 +10,13 @@ pub const ARCHIVE_BYTES: u64 = 8 << 30;
 /// Records in one archive: the npm archive had about 250,000 in 2026.
 pub const ARCHIVE_RECORDS: usize = 2_000_000;
 
+/// Records in Chainguard's archive, and statements in them. Their number grew from 0.8 to 1.4
+/// million within months in 2026. A statement takes 20 bytes of memory.
+pub const CHAINGUARD_STATEMENTS: usize = 16_000_000;
+
+/// Distinct packages, IDs and versions in Chainguard's archive. It had 11,000 packages in 2026.
+pub const CHAINGUARD_NAMES: usize = 2_000_000;
+
 /// Bytes of one record for distributions that list every build of every architecture. Red Hat's
 /// documents on Go and HTTP/2 vulnerabilities list thousands of images and reach 106 MB.
 pub const LARGE_RECORD_BYTES: u64 = 512 << 20;

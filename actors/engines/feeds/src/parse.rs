@@ -2,11 +2,11 @@
 
 use crate::parallel::Threads;
 use crate::skips::StatementCounts;
-use crate::source::{ALPINE_RATINGS, Format, NVD_FILES, Source};
+use crate::source::{ALPINE_RATINGS, CHAINGUARD_ARCHIVE, Format, NVD_FILES, Source};
 use crate::text::Problems;
 use crate::{
-    alpine, arch, bodhi, debian, echo, eol, epss, ghsa, kev, limits, nvd, osv, oval, photon,
-    published, rhel, trusted_root, ubuntu, updateinfo, wordfence,
+    alpine, arch, bodhi, chainguard, debian, echo, eol, epss, ghsa, kev, limits, nvd, osv, oval,
+    photon, published, rhel, trusted_root, ubuntu, updateinfo, wordfence,
 };
 use kedge_artifact::advisory::{Advisory, EndOfLife, Epss, Kev};
 use kedge_artifact::problem::Problem;
@@ -206,6 +206,9 @@ fn read(
             osv::ratings::parse(source.name, input, &mut out)?;
         }
         Format::Osv => osv::parse(source, document, input, &mut out)?,
+        Format::Secdb if document == CHAINGUARD_ARCHIVE => {
+            chainguard::parse(source.name, input, &mut out)?;
+        }
         Format::Secdb => alpine::parse(source.name, document, input, &mut out)?,
         Format::DebianTracker => debian::parse(source.name, input, &mut out)?,
         Format::Kev => kev::parse(input, &mut out)?,

@@ -47,6 +47,9 @@ pub const GO_ADVISORIES: &str = "Go/all.zip";
 /// osv.dev's archive with CVSS vectors for the CVEs in Alpine's secdb.
 pub const ALPINE_RATINGS: &str = "Alpine/all.zip";
 
+/// The successor of the secdb of both Wolfi and Chainguard.
+pub const CHAINGUARD_ARCHIVE: &str = "chainguard/v3/osv/chainguard-osv.tar.gz";
+
 /// Returns true for the secdb of Alpine's `community` repository, which began with release 3.3.
 #[must_use]
 pub fn is_alpine_community(document: &str) -> bool {
@@ -330,7 +333,7 @@ impl Source {
     }
 
     /// Returns a second base URL. For NVD, it is the location of the feed files. For a feed with
-    /// one document, it is a fallback.
+    /// one document, it is a fallback or has the [`Source::successor`].
     #[must_use]
     pub fn second_base_url(&self) -> Option<&'static str> {
         match self.name {
@@ -339,8 +342,15 @@ impl Source {
             "kev" => Some("https://raw.githubusercontent.com/cisagov/kev-data/main"),
             // The former host, which existing mirrors still use in their paths.
             "epss" => Some("https://epss.cyentia.com"),
+            "wolfi" | "chainguard" => Some("https://advisories.cgr.dev"),
             _ => None,
         }
+    }
+
+    /// Returns the document that replaces the feed's only document when that stops changing.
+    #[must_use]
+    pub fn successor(&self) -> Option<&'static str> {
+        matches!(self.name, "wolfi" | "chainguard").then_some(CHAINGUARD_ARCHIVE)
     }
 
     /// Returns true if the upstream requires a token. The feed is disabled until one is configured.

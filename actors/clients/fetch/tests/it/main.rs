@@ -17,6 +17,7 @@ mod segments;
 mod server;
 mod shared;
 mod store;
+mod successor;
 mod support;
 mod sync;
 mod trusted_root;

@@ -110,6 +110,8 @@ pub(super) const WOLFI: Source = Source {
     is_redistributable: false,
     base_url: "https://packages.wolfi.dev",
     documents: Documents::Listed(&[archive("os/security.json", None, None)]),
+    document_bytes_max: 4 * STREAM_DOCUMENT_BYTES,
+    keeps_retired: false,
     default_enabled: false,
     ..DISTRO
 };
@@ -118,22 +120,21 @@ pub(super) const CHAINGUARD: Source = Source {
     name: "chainguard",
     description: "Chainguard OS; disabled by default because its license prohibits commercial use and \
         modified redistribution",
-    license: "CC-BY-NC-ND-4.0",
-    attribution: "Chainguard",
-    is_redistributable: false,
     base_url: "https://packages.cgr.dev",
     documents: Documents::Listed(&[archive("chainguard/security.json", None, None)]),
-    default_enabled: false,
-    ..DISTRO
+    ..WOLFI
 };
 
 pub(super) const MINIMOS: Source = Source {
     name: "minimos",
-    description: "MinimOS",
+    description: "MinimOS; disabled by default because its license is reported to prohibit commercial \
+        use, and its publisher announced its shutdown for October 2026",
     attribution: "Minimus",
-    is_redistributable: true,
+    license: "CC-BY-NC-ND-4.0",
+    is_redistributable: false,
     base_url: "https://packages.mini.dev",
     documents: Documents::Listed(&[archive("advisories/secdb/security.json", None, None)]),
+    default_enabled: false,
     ..DISTRO
 };
 

@@ -1,6 +1,7 @@
 //! Follows documents in the upstreams' formats through the dataset to their findings.
 
 mod amazon;
+mod chainguard;
 mod conda;
 mod debian;
 mod errata;
@@ -18,10 +19,10 @@ use crate::support::{Builder, add, open, zip};
 use kedge_artifact::advisory::FixState;
 use kedge_artifact::distro::Distro;
 use kedge_artifact::finding::{Finding, Matches};
-use kedge_artifact::package::{Package, PackageDetails, PackageId, PackageKind, SourcePackage};
-use kedge_artifact::sbom::{Generator, SBOM_SCHEMA, Sbom, Target, TargetKind};
+use kedge_artifact::package::{Package, PackageDetails, PackageKind, SourcePackage};
 use kedge_artifact::time::Timestamp;
 use kedge_feeds::dataset::Dataset;
+use kedge_matcher::blank::{package, sbom};
 use kedge_matcher::{MatchOptions, find_matches};
 use serde_json::{Value, json};
 
@@ -69,25 +70,6 @@ fn nvd(vector: &str) -> Document {
     ("nvd", "rest/json/cves/2.0", encode(&page))
 }
 
-fn package(kind: PackageKind, name: &str, version: &str) -> Package {
-    Package {
-        id: PackageId(name.into()),
-        name: name.into(),
-        version: version.into(),
-        kind,
-        purl: String::new(),
-        architecture: None,
-        source: None,
-        licenses: Vec::new(),
-        locations: Vec::new(),
-        owned_by: None,
-        development: false,
-        size: None,
-        origin: None,
-        details: PackageDetails::None,
-    }
-}
-
 fn deb(name: &str, version: &str) -> Package {
     package(PackageKind::Deb, name, version)
 }
@@ -115,17 +97,7 @@ fn scan_with(data: &Dataset, release: &str, package: Package, options: &MatchOpt
         distro
     });
 
-    let kind = TargetKind::Directory;
-    let sbom = Sbom {
-        schema: SBOM_SCHEMA,
-        generator: Generator { name: "kedge".into(), version: "test".into() },
-        target: Target { kind, manifest: None, config: None, platform: None, layers: Vec::new() },
-        distro,
-        packages: vec![package],
-        problems: Vec::new(),
-        relationships: Vec::new(),
-    };
-    find_matches(&sbom, data, options)
+    find_matches(&sbom(distro, vec![package]), data, options)
 }
 
 fn scan(data: &Dataset, release: &str, package: Package) -> Matches {

@@ -1,0 +1,52 @@
+//! Chooses between a deprecated document and its successor. The successor of Chainguard's secdb has
+//! gigabytes of JSON, so the secdb is used for as long as it still changes.
+
+use crate::cache::Note;
+use crate::http::{FetchError, http_date};
+use crate::limits::DEPRECATED_IDLE_MS;
+use crate::site::Site;
+use kedge_artifact::time::Timestamp;
+
+pub(crate) enum Choice {
+    /// Has the cached document, unless the source lacks it.
+    Deprecated(Option<Note>),
+    Successor,
+}
+
+pub(crate) async fn choose(
+    site: &Site<'_>,
+    deprecated: &str,
+    successor: &str,
+) -> Result<Choice, FetchError> {
+    // A return to the deprecated document would make the unfixed vulnerabilities disappear.
+    let successor_site = site_of(site);
+    let location = successor_site.base.join(successor).to_string();
+    if !site.options.force_shrink && site.stored.iter().any(|input| input.location == location) {
+        return Ok(Choice::Successor);
+    }
+
+    let fetched = site.packed(deprecated).await;
+    let stored = site.stored.iter().find(|input| input.document == deprecated);
+    let changed: Option<Timestamp> = match &fetched {
+        // A publisher's job may keep uploading the same content.
+        Ok(Some(note)) => stored
+            .filter(|input| input.digest == note.digest)
+            .and_then(|input| input.modified)
+            .or_else(|| note.validators.modified.as_deref().and_then(http_date)),
+        Ok(None) => None,
+        // A brief outage is no reason for a permanent switch.
+        Err(_) => stored.and_then(|input| input.modified),
+    };
+    let is_current = changed.is_some_and(|time| site.now <= time.plus_ms(DEPRECATED_IDLE_MS));
+
+    // A mirror may return any error for a host that it does not copy.
+    if is_current || site.mirrored && !successor_site.has(successor).await.unwrap_or(false) {
+        return fetched.map(Choice::Deprecated);
+    }
+    Ok(Choice::Successor)
+}
+
+/// Returns the site that has the successor. A feed's own base URL stands for both hosts.
+pub(crate) fn site_of<'a>(site: &Site<'a>) -> Site<'a> {
+    site.second().unwrap_or_else(|| site.clone())
+}
