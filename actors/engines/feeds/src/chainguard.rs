@@ -2,7 +2,7 @@
 //!
 //! Format: `docs/osv_v3_feed.md` in <https://github.com/chainguard-dev/vulnerability-scanner-support>.
 //! A record is about one component of a package on one architecture, so over a hundred records can
-//! share a package and a vulnerability. They are merged into one advisory with the upstream ID, as in
+//! share a package and a vulnerability. They are merged, and reported with the upstream ID as in
 //! the secdb. The CVSS vectors are not read, so that a rating does not depend on the document.
 
 use crate::json::{self, null_default};
@@ -159,15 +159,24 @@ pub(crate) fn parse(
     }
 
     let scope = record::distro(driver, "rolling", "");
-    let key = |statement: &Statement| (statement.package, statement.vulnerability);
-    table.statements.sort_unstable_by_key(key);
+    table.statements.sort_unstable_by_key(|it| (it.vulnerability, it.package));
 
-    for group in table.statements.chunk_by(|left, right| key(left) == key(right)) {
-        let id = group[0].vulnerability;
+    for statements in
+        table.statements.chunk_by(|left, right| left.vulnerability == right.vulnerability)
+    {
+        let id = statements[0].vulnerability;
         let mut vulnerability = record::vulnerability(driver, table.words.text(id));
         vulnerability.aliases = table.aliases_of(id);
 
-        out.advisory(Advisory { vulnerability, affected: table.rows(&scope, group) });
+        // The result must not depend on the order of the archive.
+        let mut packages: Vec<_> =
+            statements.chunk_by(|left, right| left.package == right.package).collect();
+        packages.sort_unstable_by_key(|group| table.words.text(group[0].package));
+
+        for groups in packages.chunks(limits::CHAINGUARD_RECORD_PACKAGES) {
+            let affected = groups.iter().flat_map(|group| table.rows(&scope, group)).collect();
+            out.advisory(Advisory { vulnerability: vulnerability.clone(), affected });
+        }
     }
     Ok(())
 }

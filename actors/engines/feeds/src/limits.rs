@@ -17,6 +17,10 @@ pub const CHAINGUARD_STATEMENTS: usize = 16_000_000;
 /// Distinct packages, IDs and versions in Chainguard's archive. It had 11,000 packages in 2026.
 pub const CHAINGUARD_NAMES: usize = 2_000_000;
 
+/// Packages in one stored record from Chainguard's archive. A vulnerability in Go affects thousands.
+/// Larger records slow down lookups by package, and smaller ones slow down lookups by ID.
+pub const CHAINGUARD_RECORD_PACKAGES: usize = 128;
+
 /// Bytes of one record for distributions that list every build of every architecture. Red Hat's
 /// documents on Go and HTTP/2 vulnerabilities list thousands of images and reach 106 MB.
 pub const LARGE_RECORD_BYTES: u64 = 512 << 20;

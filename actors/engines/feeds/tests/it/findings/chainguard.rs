@@ -124,11 +124,11 @@ fn a_feed_reads_the_active_records_of_its_ecosystem() {
     withdrawn["withdrawn"] = json!("2030-01-01T00:00:00Z");
     let bytes = archive(&[private, withdrawn, record("widget", "x86_64", "1.0-r3")]);
 
-    for (feed, count) in [("wolfi", 1), ("chainguard", 2)] {
+    for (feed, row_count) in [("wolfi", 2), ("chainguard", 4)] {
         let (records, report) = advisories(feed, CHAINGUARD_ARCHIVE, &bytes);
 
         assert_eq!(report.skipped, 0);
-        assert_eq!(records.len(), count);
+        assert_eq!(records[0].affected.len(), row_count);
         assert_eq!(records[0].vulnerability.id, CVE);
         assert_eq!(records[0].vulnerability.aliases, [ALIAS]);
     }
@@ -156,4 +156,18 @@ fn an_unusable_archive_is_rejected() {
         let error = read("wolfi", CHAINGUARD_ARCHIVE, &bytes).unwrap_err().to_string();
         assert!(error.contains(expected), "{error}");
     }
+}
+
+#[test]
+fn a_widespread_vulnerability_is_split_in_a_stable_order() {
+    let numbers = 0..=kedge_feeds::limits::CHAINGUARD_RECORD_PACKAGES;
+    let mut records: Vec<Value> =
+        numbers.map(|it| record(&format!("tool-{it}"), "x86_64", "1.0-r3")).collect();
+    let (forward, _) = advisories("wolfi", CHAINGUARD_ARCHIVE, &archive(&records));
+
+    records.reverse();
+    let (backward, _) = advisories("wolfi", CHAINGUARD_ARCHIVE, &archive(&records));
+
+    assert_eq!(forward.len(), 2);
+    assert_eq!(forward, backward);
 }
