@@ -32,8 +32,7 @@ def before_analysis(record: Json) -> Json:
     return fields | {"vulnStatus": "Received", "affected": vendor_items(record)}
 
 
-def write_mirror(directory: Path, mirror: str, cases: list[Case], data: Path) -> None:
-    records = {case.cve: before_analysis(case.record) if mirror == "vendor" else case.record for case in cases}
+def write_nvd(directory: Path, records: dict[str, Json]) -> None:
     page = {
         "resultsPerPage": len(records),
         "startIndex": 0,
@@ -45,6 +44,11 @@ def write_mirror(directory: Path, mirror: str, cases: list[Case], data: Path) ->
     }
     (directory / NVD).parent.mkdir(parents=True)
     (directory / NVD).write_text(json.dumps(page))
+
+
+def write_mirror(directory: Path, mirror: str, cases: list[Case], data: Path) -> None:
+    records = {case.cve: before_analysis(case.record) if mirror == "vendor" else case.record for case in cases}
+    write_nvd(directory, records)
 
     overrides = [path for cve in records if (path := override_path(data, cve)).exists()]
     if mirror == "overrides" and overrides:
@@ -109,6 +113,11 @@ def write_sbom(path: Path, cases: list[Case]) -> dict[str, tuple[str, str]]:
         if products[name].purl:
             artifacts.append(main_package(products[name], version) | location | {"id": f"package:{file}"})
 
+    write_syft(path, artifacts)
+    return releases
+
+
+def write_syft(path: Path, artifacts: list[Json]) -> None:
     document = {
         "artifacts": artifacts,
         "source": {"type": "directory", "name": "census", "metadata": {"path": "/"}},
@@ -116,7 +125,6 @@ def write_sbom(path: Path, cases: list[Case]) -> dict[str, tuple[str, str]]:
         "schema": {"version": "16.0.0", "url": "anchore/syft/main/schema/json/schema-16.0.0.json"},
     }
     path.write_text(json.dumps(document))
-    return releases
 
 
 def run(kedgectl: Path, work: Path, *arguments: str) -> bytes:

@@ -54,6 +54,7 @@ pub struct ImageBuilder {
     labels: BTreeMap<String, String>,
     architecture: Option<&'static str>,
     os: Option<&'static str>,
+    os_version: Option<&'static str>,
 }
 
 impl ImageBuilder {
@@ -111,6 +112,12 @@ impl ImageBuilder {
         self
     }
 
+    #[must_use]
+    pub fn os_version(mut self, version: &'static str) -> Self {
+        self.os_version = Some(version);
+        self
+    }
+
     /// Sets the architecture (default: `amd64`).
     #[must_use]
     pub fn architecture(mut self, name: &'static str) -> Self {
@@ -128,7 +135,7 @@ impl ImageBuilder {
     pub fn build(self) -> Image {
         let diff_ids: Vec<&String> = self.layers.iter().map(|(_, diff_id)| diff_id).collect();
         let architecture = self.architecture.unwrap_or("amd64");
-        let config = json!({
+        let mut config = json!({
             "architecture": architecture,
             "os": self.os.unwrap_or("linux"),
             "created": "2026-01-01T00:00:00Z",
@@ -136,6 +143,10 @@ impl ImageBuilder {
             "rootfs": {"type": "layers", "diff_ids": diff_ids},
             "history": self.history,
         });
+        if let Some(version) = self.os_version {
+            config["os.version"] = json!(version);
+        }
+
         let config = Blob::new(serde_json::to_vec(&config).unwrap());
         let descriptor = |blob: &Blob, media_type: &str| json!({"mediaType": media_type, "digest": blob.digest, "size": blob.bytes.len()});
         let layer_type = "application/vnd.oci.image.layer.v1.tar+gzip";

@@ -20,6 +20,7 @@ use kedge_layers::excluded::Excluded;
 use kedge_layers::layer::Limits;
 use kedge_layers::manifest::ImageConfig;
 use kedge_layers::tree::{Analysis, ImageInfo, SquashOptions};
+use kedge_layers::windows::WindowsImage;
 use std::num::NonZeroUsize;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -146,6 +147,7 @@ impl PreparedTarget {
             extras: limits.extras.clone(),
             excluded: options.excluded,
             entry_point: image.image_config.as_ref().map(EntryPoint::of).unwrap_or_default(),
+            windows: image.image_config.as_ref().and_then(WindowsImage::of),
         };
         // A malware scanner needs a connection, which a sandboxed child cannot open.
         let isolation = options.isolation.filter(|_| limits.extras.malware.is_none());
@@ -171,6 +173,11 @@ impl PreparedTarget {
     #[must_use]
     pub const fn documents(&self) -> (Option<&RawDocument>, Option<&RawDocument>) {
         (self.image.manifest.as_ref(), self.image.config.as_ref())
+    }
+
+    #[must_use]
+    pub const fn image_config(&self) -> Option<&ImageConfig> {
+        self.image.image_config.as_ref()
     }
 
     /// Returns the SBOM's target. Valid only if there is a [`Stack`]; otherwise the layers must be
@@ -202,6 +209,7 @@ impl PreparedTarget {
         let mut name = format!("{:?}\0{}\0{catalogers}\0{os}", self.image.kind, self.squash.files);
         // The SBOM names an unidentified entry point.
         name.push_str(&format!("\0{:?}", self.squash.entry_point));
+        name.extend(self.squash.windows.as_ref().map(|windows| format!("\0{windows:?}")));
         let mut layers = Vec::with_capacity(self.image.layers.len());
         for layer in &self.image.layers {
             let key = LayerKey::of(layer)?;

@@ -163,7 +163,7 @@ pub(crate) fn assemble(
         diff_id: Some(*diff_id),
     };
     // Skip the foreign base layers of Windows images, because registries usually do not have them.
-    // Windows is reported as a gap in any case.
+    // The squash reports them as a gap.
     let is_windows = image_config.platform().os == "windows";
     let layers = manifest.layers.iter().zip(&image_config.diff_ids);
     let layers = layers.filter(|(layer, _)| !(is_windows && layer.foreign)).map(layer).collect();

@@ -186,7 +186,7 @@ pub static EVIDENCE: &[Evidence] = {
         ], ""),
         other(Role::Windows, &[
             "Windows/System32/kernel32.dll", "Windows/System32/ntdll.dll", "/Hives/Software_*",
-        ], "check Windows updates with another tool"),
+        ], "scan the image, or check Windows updates with another tool"),
 
         other(Role::ApplicationArchive, &["*.asar"], "unpack it with `asar extract` and scan the result"),
         other(Role::ApplicationArchive, &["*.pex", "*.pyz"], "unzip it and scan the result"),

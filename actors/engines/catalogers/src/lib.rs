@@ -85,6 +85,7 @@ mod terraform;
 mod text;
 mod vcpkg;
 mod vcpkg_manifest;
+pub mod windows;
 mod wordpress;
 pub mod workspace;
 pub mod yaml;

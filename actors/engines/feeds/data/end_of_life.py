@@ -11,7 +11,7 @@ from pathlib import Path
 
 # The pages of the distributions whose releases the matcher looks up.
 PAGES = """almalinux alpine-linux amazon-linux centos centos-stream debian eurolinux fedora opensuse
-oracle-linux rhel rocky-linux sles suse-linux-micro ubuntu vmware-photon""".split()
+oracle-linux rhel rocky-linux sles suse-linux-micro ubuntu vmware-photon windows-server""".split()
 COLUMNS = ("releaseDate", "eoas", "eol", "eoes")
 
 

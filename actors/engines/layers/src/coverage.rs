@@ -23,7 +23,7 @@ use kedge_catalogers::{
 use std::collections::{BTreeMap, HashSet};
 
 const DATABASE_NOT_READ: &str = "package_database_not_read";
-const OS_NOT_SUPPORTED: &str = "os_not_supported";
+pub(crate) const OS_NOT_SUPPORTED: &str = "os_not_supported";
 
 /// A visible file that matches the evidence table.
 struct Item<'a> {
@@ -373,6 +373,7 @@ impl<'a> Squash<'a> {
             let what = "the distribution has no package database, so its packages are unknown";
             self.problems.push(match distro {
                 Some(distro) => Problem::degraded("package_database_missing", distro.label(), what),
+                None if self.windows.is_some() => return,
                 None => Problem::info("no_os_packages", "", "no OS packages found"),
             });
         }
@@ -389,7 +390,7 @@ fn is_inexact(problem: &Problem) -> bool {
 }
 
 fn is_unsupported(os: &str) -> bool {
-    matches!(os, "windows" | "freebsd" | "netbsd" | "openbsd" | "solaris" | "illumos" | "darwin")
+    matches!(os, "freebsd" | "netbsd" | "openbsd" | "solaris" | "illumos" | "darwin")
 }
 
 /// Explains why no lock file covers a manifest.
@@ -468,7 +469,7 @@ fn outcome(item: &Item<'_>, cover: &Cover<'_>) -> (Option<Leftover>, bool) {
         Role::PackageDatabase => {
             item.leftover(DATABASE_NOT_READ, true, "package database was not read")
         }
-        Role::Windows => item.leftover(OS_NOT_SUPPORTED, true, "no feed covers Windows"),
+        Role::Windows => item.leftover(OS_NOT_SUPPORTED, true, "the version of Windows is unknown"),
         role @ (Role::ApplicationArchive | Role::PackageArchive | Role::Archive) => {
             let is_gap = role == Role::ApplicationArchive
                 || role == Role::PackageArchive && is_project && !is_build_output(&item.path);

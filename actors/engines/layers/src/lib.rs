@@ -57,3 +57,4 @@ mod stack;
 pub mod tar;
 pub mod test_data;
 pub mod tree;
+pub mod windows;

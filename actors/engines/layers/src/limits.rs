@@ -120,3 +120,6 @@ pub(crate) const ENTRY_POINT_WORDS_MAX: usize = 64;
 
 /// Directories of an image's `PATH` that are searched. Images with many toolchains have about 30.
 pub(crate) const SEARCH_DIRECTORIES_MAX: usize = 128;
+
+/// Characters of an unrecognized `os.version` in a message. A valid version has about 16.
+pub const OS_VERSION_CHARS_MAX: usize = 40;

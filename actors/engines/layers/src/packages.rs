@@ -89,6 +89,11 @@ impl<'a> Squash<'a> {
             let owner = owner_of(&merged, &sighting, owners.get(&sighting.path));
             join(&mut merged, &mut files, sighting, owner);
         }
+
+        if let Some(windows) = self.account_for_windows() {
+            add(&mut merged, windows, None);
+        }
+
         let relationships = self.relationships(&files, &databases, going_on);
         let mut packages: Vec<Package> = merged.into_values().collect();
         for package in &mut packages {

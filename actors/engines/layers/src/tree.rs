@@ -9,6 +9,7 @@ use crate::limits::{FILES_LISTED_MAX, LAYERS_MAX, PROBLEMS_MAX};
 use crate::linked::{LINK_NOT_READ, LinkNames};
 use crate::links::{normalize_path, split};
 use crate::stack::{Place, Stack, VisibleEntry};
+use crate::windows::WindowsImage;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::distro::Distro;
 use kedge_artifact::extras::{AlteredFile, Extras};
@@ -51,6 +52,7 @@ pub struct SquashOptions {
     /// Paths to exclude from the result.
     pub excluded: Excluded,
     pub entry_point: EntryPoint,
+    pub windows: Option<WindowsImage>,
 }
 
 impl Default for SquashOptions {
@@ -62,6 +64,7 @@ impl Default for SquashOptions {
             extras: ExtrasOptions::default(),
             excluded: Excluded::default(),
             entry_point: EntryPoint::default(),
+            windows: None,
         }
     }
 }
@@ -116,6 +119,7 @@ pub fn squash_while(
         layers,
         catalogers: options.catalogers,
         entry_point: &options.entry_point,
+        windows: options.windows.as_ref(),
         is_directory: image.kind == TargetKind::Directory,
         problems: Vec::new(),
     };
@@ -224,6 +228,7 @@ pub(super) struct Squash<'a> {
     pub(super) layers: &'a [Arc<LayerFacts>],
     pub(super) catalogers: Selection,
     pub(super) entry_point: &'a EntryPoint,
+    pub(super) windows: Option<&'a WindowsImage>,
     /// True if the target is a directory, which may be a working tree.
     pub(super) is_directory: bool,
     pub(super) problems: Vec<Problem>,

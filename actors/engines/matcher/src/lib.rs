@@ -25,6 +25,7 @@ mod owner;
 mod shared;
 mod support;
 mod vendor;
+mod windows;
 
 mod cache;
 mod cpe;
@@ -73,13 +74,14 @@ pub use headers::{KERNEL_HEADERS, KERNEL_HEADERS_SUPPRESSED};
 pub use matchers::java::{JAVA_NOT_IDENTIFIED, VENDOR_RECORDS_MISSING};
 pub use matchers::kinds::{ecosystem_of, is_same_name, scheme_of};
 pub use names::{is_in_range, names};
-pub use needs::needed_scopes;
+pub use needs::{needed_scopes, needs_nvd};
 pub use owner::{owner_applies, program_owners, python_owners};
 pub use row::may_affect;
 pub use run::{GO_BY_VERSION, OS_BY_NVD};
 pub use vendor::has_vendor_builds;
 pub use vex::adjust::{PlainMatch, Suppression, adjust, name_hashes, product_hashes};
 pub use vex::attached::AttachedVex;
+pub use windows::is_windows;
 
 /// Version of the matching rules, and part of the cache key for results. Increment it whenever the
 /// same inputs would produce a different result.

@@ -24,7 +24,7 @@ use crate::rating::Ratings;
 use crate::shared::{self, RatedDrafts};
 use crate::vex::Statements;
 use crate::vex::adjust::resolve;
-use crate::{Matching, RULES_VERSION, dedupe, headers, malware, support};
+use crate::{Matching, RULES_VERSION, dedupe, headers, malware, support, windows};
 
 /// Code of the remark that Go modules were matched by version only.
 pub const GO_BY_VERSION: &str = "go_matched_by_version";
@@ -80,6 +80,7 @@ impl ImageSetup {
         let mut problems = Vec::new();
         let chosen = distro::choose(sbom, *source, options, &mut problems);
         let at = options.data_time.or_else(|| newest(*source, chosen.as_ref()));
+        problems.extend(windows::version_problems(sbom, *source, at));
         let asks_nvd_for_os = chosen.as_ref().is_some_and(|chosen| {
             problems.extend(support::problem(chosen, at, source.enrichment()));
             (options.nvd_for_alpine && chosen.is_alpine)
@@ -356,6 +357,7 @@ impl<'a> Run<'a> {
         problems.extend(headers::remark(&self.sbom.packages));
         problems.extend(matchers::java::unidentified(self.sbom));
         problems.extend(matchers::java::without_vendor_records(self.sbom, self.source));
+        problems.extend(windows::without_vendor_records(self.sbom, self.source));
         problems.extend(go_by_version(self.sbom, &self.findings));
         problems.extend(os_by_nvd(&self.findings).filter(|_| self.context.uses_nvd_for_os));
         problems.extend(coverage::unfixed_without_nvd(self.context, self.source));

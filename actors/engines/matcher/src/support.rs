@@ -1,6 +1,6 @@
 //! Reports end-of-life distributions, whose feeds omit newer vulnerabilities.
 
-use kedge_artifact::advisory::Scope;
+use kedge_artifact::advisory::{EndOfLife, Scope};
 use kedge_artifact::enrichment::Enrichment;
 use kedge_artifact::problem::Problem;
 use kedge_artifact::time::Timestamp;
@@ -12,8 +12,11 @@ const END_OF_LIFE: &str = "distro_end_of_life";
 
 /// Returns true if security updates ended at or before `at`.
 pub(crate) fn has_ended(chosen: &DistroData, at: Option<Timestamp>) -> bool {
-    let ends = chosen.ends.as_ref().and_then(|ends| ends.life_ends);
-    ends.zip(at).is_some_and(|(end, at)| end <= at)
+    chosen.ends.as_ref().is_some_and(|ends| has_life_ended(ends, at))
+}
+
+fn has_life_ended(ends: &EndOfLife, at: Option<Timestamp>) -> bool {
+    ends.life_ends.zip(at).is_some_and(|(end, at)| end <= at)
 }
 
 /// Returns true if the release is updated continuously, and so has no end of life.
@@ -38,13 +41,23 @@ pub(crate) fn problem(
         return Some(Problem::degraded(END_OF_LIFE, place, what));
     }
 
-    let Some(ends) = &chosen.ends else {
+    of_dates(place, chosen.ends.as_ref(), at, data)
+}
+
+/// Like [`problem`], for a release without a tracker.
+pub(crate) fn of_dates(
+    place: String,
+    ends: Option<&EndOfLife>,
+    at: Option<Timestamp>,
+    data: Enrichment,
+) -> Option<Problem> {
+    let Some(ends) = ends else {
         let what =
             format!("the end-of-life status of {place} is unknown: the eol feed has no data");
         return (!data.end_of_life).then(|| Problem::info("end_of_life_unknown", place, what));
     };
     let day = |time: Timestamp| time.to_string().split('T').next().unwrap_or_default().to_owned();
-    if has_ended(chosen, at) {
+    if has_life_ended(ends, at) {
         let message = format!(
             "security updates for {} {} ended on {}: newer vulnerabilities are not reported",
             ends.product,

@@ -147,6 +147,12 @@ fn merged_instructions(parts: &[Part]) -> Vec<StepInstruction> {
 fn description(upgrades: &[Upgrade<'_>], parts: &[Part], via: &[String]) -> String {
     let (old, new) = upgrades[0];
     let (name, version) = (&old.name, &new.version);
+    if kedge_matcher::is_windows(old) {
+        return format!(
+            "Rebuild with `--pull` on a base image that has Windows {version} or later. Windows \
+             Update does not run in containers."
+        );
+    }
     if parts.iter().all(|part| part.origin.is_only_bundled) {
         let bundles: BTreeSet<_> = parts.iter().flat_map(|it| &it.origin.bundled_in).collect();
         let outer = list_up_to(PLACES_MAX, &Vec::from_iter(bundles));

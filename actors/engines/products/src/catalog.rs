@@ -2,6 +2,7 @@
 
 use crate::product::Product;
 use crate::spelling;
+use crate::windows::WindowsRelease;
 use serde::Deserialize;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{LazyLock, OnceLock};
@@ -48,6 +49,11 @@ impl Catalog {
     #[must_use]
     pub fn by_cpe(&self, cpe: &str) -> Option<&Product> {
         self.products.get(*self.index().cpes.get(cpe)?)
+    }
+
+    #[must_use]
+    pub fn windows_release(&self, cpe: &str) -> Option<&WindowsRelease> {
+        self.by_cpe(cpe)?.windows_release.as_ref()
     }
 
     /// Finds the product of a lowercase package name, which may end with a release, as `python3.11`,

@@ -8,6 +8,8 @@
 mod catalog;
 mod product;
 mod spelling;
+mod windows;
 
 pub use catalog::{Catalog, SOURCE, catalog};
 pub use product::{Product, VersionOrder};
+pub use windows::WindowsRelease;

@@ -1,5 +1,6 @@
 //! One entry of the catalog. Every CPE has the form `vendor:product`, lowercase and unescaped.
 
+use crate::windows::WindowsRelease;
 use serde::Deserialize;
 
 #[derive(Debug, Default, Deserialize)]
@@ -28,6 +29,8 @@ pub struct Product {
     pub composer: Option<String>,
     /// `ProductName` in the version resource of a Windows program.
     pub windows_name: Option<String>,
+    /// Set if the product is Windows itself.
+    pub windows_release: Option<WindowsRelease>,
     /// The repository, if OSV records name it instead of a package.
     pub repository: Option<String>,
     /// `Vendor:Product` in the vendor's CVE records, if that does not resemble one of the CPEs.

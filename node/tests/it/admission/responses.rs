@@ -54,3 +54,16 @@ async fn a_windows_image_does_not_reuse_the_analysis_of_the_same_layers_for_linu
         assert_eq!(node.admin.get(&path).await.text.contains("os_not_supported"), has_gap, "{os}");
     }
 }
+
+#[tokio::test]
+async fn windows_images_with_the_same_layers_keep_their_own_versions() {
+    let (node, registry) = strict().await;
+
+    for version in ["10.0.20348.2655", "10.0.20348.2700"] {
+        let image = debian_layers().os("windows").os_version(version).build();
+        let image = node.analyze(&registry.push("shop/web", version, &image)).await;
+
+        let path = format!("/v2/images/{}/content/binary", image["image_digest"].as_str().unwrap());
+        assert!(node.admin.get(&path).await.text.contains(version), "{version}");
+    }
+}

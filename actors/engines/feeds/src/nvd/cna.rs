@@ -10,7 +10,7 @@ mod versions;
 
 use super::configuration::{self, Rows};
 use super::cpe::Cpe;
-use super::wordpress;
+use super::{windows, wordpress};
 use crate::json::{self, null_default};
 use crate::{limits, text};
 use kedge_products::catalog;
@@ -72,7 +72,19 @@ pub(super) struct VendorRecord<'a> {
 impl VendorRecord<'_> {
     /// Adds no rows if the data is malformed or over a limit. The record keeps its ratings.
     pub(super) fn add_rows(&self, rows: &mut Rows) {
-        let products = self.products();
+        let mut products = self.products();
+
+        let mut windows_fixes = windows::Fixes::default();
+        if let Some(products) = &mut products {
+            products.retain(|it| {
+                !windows_fixes.add(
+                    &it.vendor,
+                    &it.name,
+                    it.versions.iter().filter_map(Entry::fixed),
+                )
+            });
+        }
+
         let read = products.as_ref().and_then(|products| self.product_rows(products));
         let mut vendor_rows = read.unwrap_or(Rows { rows: Vec::new(), skipped: 1 });
 
@@ -84,6 +96,7 @@ impl VendorRecord<'_> {
 
         rows.rows.append(&mut vendor_rows.rows);
         rows.rows.extend(packages::rows(&products.unwrap_or_default()));
+        windows_fixes.replace_rows(&mut rows.rows);
     }
 
     fn products(&self) -> Option<Vec<Product>> {
@@ -170,6 +183,7 @@ impl Product {
         names.retain(|(name, target)| {
             text::is_word(&format!("{name}:{target}"), limits::NAME_CHARS)
                 && (!record.is_analyzed || is_looked_up(name))
+                && catalog().windows_release(name).is_none()
         });
         names
     }

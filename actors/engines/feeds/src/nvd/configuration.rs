@@ -6,6 +6,7 @@
 //! its required platform.
 
 use super::cpe::{Cpe, Field};
+use super::windows;
 use crate::bounds::{Bounds, Versions};
 use crate::json::null_default;
 use crate::{limits, text};
@@ -172,11 +173,13 @@ fn add(versions: &mut Versions, found: &ParsedName<'_>) -> Result<(), String> {
         until: name.version_end_including.clone(),
         before: name.version_end_excluding.clone(),
     };
-    let ends_at_commit = bounds.until.iter().chain(&bounds.before).any(|end| is_commit(end));
+    let has_unusable_end = bounds.until.iter().chain(&bounds.before).any(|end| {
+        is_commit(end) || cpe.vendor == "microsoft" && windows::is_other_build(&cpe.package(), end)
+    });
 
     let added = match (&cpe.version, cpe.exact_version()) {
-        // No release can be compared with a commit. The row stays, so that it retracts nothing.
-        _ if ends_at_commit => versions.exactly("-".into()),
+        // No release can be compared with this end. The row stays, so that it retracts nothing.
+        _ if has_unusable_end => versions.exactly("-".into()),
         (_, Some(version)) if bounds.are_open() => versions.exactly(version),
         // The version is "not applicable", so use a string that equals no installed version.
         (Field::None, _) if bounds.are_open() => versions.exactly("-".into()),

@@ -11,6 +11,7 @@ mod configuration;
 mod cpe;
 pub(crate) mod file;
 mod overrides;
+mod windows;
 mod wordpress;
 
 pub(crate) use overrides::{parse_overrides, retracts};

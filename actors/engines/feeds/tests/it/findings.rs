@@ -14,6 +14,7 @@ mod red_hat;
 mod releases;
 mod sources;
 mod ubuntu;
+mod windows;
 
 use crate::support::{Builder, add, open, zip};
 use kedge_artifact::advisory::FixState;

@@ -31,6 +31,9 @@ pub struct HistoryEntry {
 pub struct ImageConfig {
     pub architecture: String,
     pub os: String,
+    /// For example `10.0.20348.2700`; empty when absent.
+    #[serde(default)]
+    pub os_version: String,
     /// CPU variant; empty when absent.
     pub variant: String,
     pub created: Option<Timestamp>,
@@ -73,6 +76,7 @@ impl ImageConfig {
 static CONFIGURATION: Shape = Shape::Object(&[
     needed("architecture", Shape::Text),
     needed("os", Shape::Text),
+    optional("os.version", Shape::Embedded),
     optional("variant", Shape::Text),
     optional("created", Shape::Text),
     optional("author", Shape::Text),
@@ -138,6 +142,7 @@ pub fn parse_config(bytes: &[u8]) -> Result<ImageConfig, ManifestError> {
     Ok(ImageConfig {
         architecture: platform.architecture,
         os: platform.os,
+        os_version: text(read.os_version()),
         variant: platform.variant,
         created: time(read.created()),
         author: text(read.author()),

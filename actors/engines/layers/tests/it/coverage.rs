@@ -7,7 +7,9 @@ use kedge_catalogers::Selection;
 use kedge_catalogers::evidence::{self, EVIDENCE, Role};
 use kedge_layers::decode::Encoding;
 use kedge_layers::layer::{LayerExpectation, Limits, read_layer};
+use kedge_layers::manifest::parse_config;
 use kedge_layers::tree::{ImageInfo, SquashOptions, squash};
+use kedge_layers::windows::WindowsImage;
 use std::sync::Arc;
 
 type Files<'a> = &'a [(&'a str, &'a str)];
@@ -466,13 +468,8 @@ fn a_package_database_without_a_reader_is_a_gap() {
 }
 
 #[test]
-fn windows_is_a_gap_by_its_platform_or_its_files() {
+fn windows_in_a_directory_is_a_gap() {
     let files = [("Files/Windows/System32/kernel32.dll", "MZ")];
-    let platform = Some("windows/amd64".parse::<Platform>().unwrap());
-    for files in [&files[..], &[("Files/app/readme", "x")]] {
-        let sbom = analyze(&ImageInfo { platform: platform.clone(), ..image() }, files);
-        assert_eq!(gaps(&sbom), ["os_not_supported windows"]);
-    }
     assert_eq!(gaps(&project(&files)), [format!("os_not_supported /{}", files[0].0)]);
 }
 
@@ -649,4 +646,68 @@ fn the_programs_of_one_conda_or_bitnami_installation_have_one_owner() {
     let owners: Vec<&str> =
         sbom.packages.iter().filter_map(|it| it.owned_by.clone()).map(name_of).collect();
     assert_eq!(owners, ["python", "airflow"]);
+}
+
+#[test]
+fn a_system_without_a_feed_is_a_gap() {
+    let platform = Some("freebsd/amd64".parse::<Platform>().unwrap());
+    let sbom = analyze(&ImageInfo { platform, ..image() }, &[("readme", "x")]);
+
+    assert_eq!(gaps(&sbom), ["os_not_supported freebsd"]);
+}
+
+/// Analyzes the top layer of a Windows image. The other layers are foreign.
+fn windows_image(os_version: &str, layer_count: usize, file: &str) -> Sbom {
+    let diff_ids = vec![format!("sha256:{}", "0".repeat(64)); layer_count];
+    let config = serde_json::json!({"os": "windows", "os.version": os_version, "rootfs": {"diff_ids": diff_ids}});
+    let config = parse_config(config.to_string().as_bytes()).unwrap();
+
+    let mut layer = tar();
+    layer.file(file, "MZ");
+    let facts = read_layer(
+        &layer.end()[..],
+        Encoding::Plain,
+        &LayerExpectation::default(),
+        &Limits::default(),
+    );
+
+    let info = ImageInfo { platform: Some(config.platform()), ..image() };
+    let options = SquashOptions { windows: WindowsImage::of(&config), ..SquashOptions::default() };
+    squash(&info, &[Arc::new(facts.unwrap())], &options).unwrap().sbom
+}
+
+#[test]
+fn windows_is_a_package_of_the_lowest_layer() {
+    let sbom = windows_image("10.0.20348.2700", 1, "Files/Windows/System32/kernel32.dll");
+
+    assert_eq!(packages(&sbom), "windows-server-2022 10.0.20348.2700");
+    assert_eq!(sbom.packages[0].locations[0].layer, Some(sbom.target.layers[0].diff_id));
+    assert_eq!(gaps(&sbom), NONE);
+}
+
+#[test]
+fn an_unknown_windows_version_is_a_gap() {
+    for version in
+        ["", "10.0.20348", "10.0.20348.0", "10.0.20348.+1", "10.0.203481.1", "10.0.19042.1889"]
+    {
+        let sbom = windows_image(version, 1, "Files/app/readme");
+
+        assert_eq!(packages(&sbom), "", "{version}");
+        assert_eq!(gaps(&sbom), ["os_not_supported windows"], "{version}");
+    }
+}
+
+#[test]
+fn foreign_layers_and_the_dotnet_framework_are_gaps() {
+    let runtime = "Files/Windows/Microsoft.NET/Framework64/v4.0.30319/clr.dll";
+    let sbom = windows_image("10.0.17763.6189", 3, runtime);
+
+    assert_eq!(packages(&sbom), "windows-server-2019 10.0.17763.6189");
+    assert_eq!(
+        gaps(&sbom),
+        [
+            "dotnet_framework_not_checked /Files/Windows/Microsoft.NET/Framework",
+            "foreign_layer_not_read windows",
+        ]
+    );
 }

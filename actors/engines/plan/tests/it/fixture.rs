@@ -41,6 +41,7 @@ impl Feed {
                 };
                 (scope, Level::Source)
             }
+            None if scope == "cpe" => (Scope::Cpe, Level::Product),
             None => (Scope::Ecosystem { name: scope.into() }, Level::Module),
         };
         let range = |text: &&str| {

@@ -2,7 +2,7 @@
 
 use crate::fixture::*;
 use kedge_artifact::advisory::SeverityRank;
-use kedge_artifact::package::{Package, PackageKind, SourcePackage};
+use kedge_artifact::package::{Package, PackageDetails, PackageKind, SourcePackage};
 use kedge_artifact::sbom::{Relationship, RelationshipKind};
 use kedge_remedy::{FixStep, FixStepKind};
 
@@ -231,4 +231,22 @@ fn malware_is_removed_and_not_upgraded() {
     );
     let step = only_step(vec![npm("a", "1.0.0")], &feed);
     assert_eq!((step.kind, step.fixed.len()), (FixStepKind::Remove, 2));
+}
+
+#[test]
+fn windows_is_fixed_by_a_newer_base_image() {
+    let product = "cpe microsoft:windows_server_2022";
+    let feed = Feed::default().high(product, "CVE-2030-1", &["10.0.20348.0..10.0.20348.887"]).high(
+        product,
+        "CVE-2030-2",
+        &["10.0.20348.0..10.0.20348.1006"],
+    );
+
+    let cpes = vec!["cpe:2.3:o:microsoft:windows_server_2022:10.0.20348.825:*:*:*:*:*:*:*".into()];
+    let mut windows =
+        package(PackageKind::Binary, "windows-server-2022", "10.0.20348.825", "/Files/Windows");
+    windows.details = PackageDetails::Program { evidence: String::new(), cpes };
+
+    let step = only_step(vec![windows], &feed);
+    assert!(step.description.contains("base image that has Windows 10.0.20348.1006 or later"));
 }

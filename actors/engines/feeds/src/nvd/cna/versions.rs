@@ -42,6 +42,13 @@ pub(super) struct Entry {
     changes: Vec<Change>,
 }
 
+impl Entry {
+    /// Returns the exclusive end of an affected range, as written.
+    pub(super) fn fixed(&self) -> Option<&str> {
+        self.less_than.as_deref().filter(|_| self.status == AFFECTED)
+    }
+}
+
 #[derive(Clone, Deserialize)]
 struct Change {
     at: String,
