@@ -39,12 +39,14 @@ pub(crate) struct System {
     /// system because gaps are recorded per system, and only such images need NVD for their OS
     /// packages.
     pub(crate) has_vendor_builds: bool,
+    /// See [`kedge_matcher::content_sets`].
+    pub(crate) content_sets: Vec<String>,
 }
 
 impl Stored for Row {
     /// Increment on any change to the row's types or to its terms. The index directory is named
     /// after the version, so the index is then rebuilt.
-    const VERSION: u8 = 8;
+    const VERSION: u8 = 9;
     const NAME: &'static str = "row of the estate";
 }
 
@@ -227,6 +229,10 @@ pub(crate) fn entries(sbom: &Sbom) -> Result<Vec<Entry>, CodecError> {
         let owner = rows.owner(package);
         let mut also = terms(package, name_term);
         also.extend(owner.into_iter().flat_map(|owner| terms(owner, owner_term)));
+        if owner.unwrap_or(package).kind == PackageKind::Rpm {
+            // A change in Red Hat's map appears as a change of a package with the content set's name.
+            also.extend(rows.system.content_sets.iter().map(|name| owner_term(name)));
+        }
         also.extend(
             package.licenses.iter().flat_map(|it| &licenses[it]).map(|it| license_names_term(it)),
         );
@@ -259,6 +265,7 @@ fn system(sbom: &Sbom) -> System {
         has_go_stdlib: sbom.packages.iter().any(is_stdlib),
         has_extended_support: kedge_matcher::has_extended_support(sbom),
         has_vendor_builds: kedge_matcher::has_vendor_builds(sbom),
+        content_sets: kedge_matcher::content_sets(sbom).into_iter().map(str::to_owned).collect(),
     }
 }
 
@@ -312,6 +319,20 @@ mod tests {
         assert_eq!(name_term("typing_extensions"), name_term("typing-extensions"));
         assert_ne!(name_term("openssl"), name_term("openssl3"));
         assert_eq!(normalize_name(&normalize_name("_A..b")), "a-b");
+    }
+
+    #[test]
+    fn the_row_of_an_rpm_package_keeps_its_content_sets_and_is_indexed_by_them() {
+        let package = kedge_matcher::blank::package(PackageKind::Rpm, "cri-o", "1.0-1.el9");
+        let mut sbom = kedge_matcher::blank::sbom(None, vec![package]);
+        sbom.problems.push(kedge_matcher::content_set_remark("rhocp-rpms"));
+
+        let entry = entries(&sbom).unwrap().remove(0);
+        assert!(entry.also.contains(&owner_term("rhocp-rpms")));
+
+        let row = Row::decode(&entry.row).unwrap();
+        let restored = crate::estate::vulnerable::sbom(&row.system, [(0, &row)].into_iter());
+        assert_eq!(kedge_matcher::content_sets(&restored), ["rhocp-rpms"].into());
     }
 
     #[test]

@@ -19,7 +19,7 @@ use kedge_artifact::time::Timestamp;
 use kedge_assess::{Adjustments, Finder};
 use kedge_estate::{Index, Numbers};
 use kedge_feeds::dataset::{Dataset, DatasetError};
-use kedge_matcher::{AdvisoryCache, MatchOptions, blank};
+use kedge_matcher::{AdvisoryCache, MatchOptions, blank, content_set_remark};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -236,6 +236,7 @@ pub(super) fn sbom<'a>(system: &System, rows: impl Iterator<Item = (usize, &'a R
     let mut sbom = blank::sbom(system.distro.clone(), packages);
     sbom.target.kind = TargetKind::Image;
     sbom.target.platform = Some(platform);
+    sbom.problems.extend(system.content_sets.iter().map(|name| content_set_remark(name)));
     sbom
 }
 
@@ -263,7 +264,8 @@ impl AdvisorySource for Source<'_> {
     }
 
     fn candidates(&self, scope: &Scope, package: &str) -> Result<Vec<Candidate>, SourceError> {
-        self.rows(scope, package).map(|rows| rows.to_vec())
+        // The matcher uses these rows to find out whether a feed lists a name at all.
+        self.data.rows(scope, package).map(|rows| rows.to_vec())
     }
 
     fn rows(&self, scope: &Scope, package: &str) -> Result<Arc<[Candidate]>, SourceError> {

@@ -1,15 +1,41 @@
 //! The repositories (*content sets*) that Red Hat used to build an image.
 //!
-//! Format: OSBS's image content manifest, with a list `content_sets`. The `rhel` feed covers only
-//! RHEL's own repositories. A package does not record its repository, so any other one is a gap.
+//! Format: OSBS's image content manifest, with a list `content_sets`. Those that may belong to a
+//! layered product become remarks, which the matcher reads.
 
+use crate::limits::CONTENT_SETS_MAX;
 use crate::listing::malformed;
 use crate::{CatalogResult, CatalogerInput, text};
 use kedge_artifact::problem::Problem;
+use kedge_products::red_hat::{CONTENT_SET, has_programs};
 use serde::Deserialize;
 
 /// Prefixes of the repositories that RHEL's advisories cover.
-const RHEL_PREFIXES: [&str; 4] = ["codeready-builder-", "fast-datapath-", "rhel-", "ubi-"];
+const RHEL_PREFIXES: [&str; 3] = ["codeready-builder-", "fast-datapath-", "ubi-"];
+
+/// The words in the names of the base repositories of RHEL 7 and older.
+const BASE_WORDS: [&str; 20] = [
+    "arm",
+    "aus",
+    "datapath",
+    "desktop",
+    "e4s",
+    "els",
+    "eus",
+    "extras",
+    "fast",
+    "for",
+    "ha",
+    "le",
+    "optional",
+    "power",
+    "rpms",
+    "server",
+    "system",
+    "tus",
+    "workstation",
+    "z",
+];
 
 #[derive(Deserialize)]
 struct Manifest {
@@ -30,15 +56,32 @@ pub(crate) fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
         }
     };
 
-    // OpenShift 3 and 4 for RHEL 7 are `rhel-7-server-ose-4.6-rpms`.
-    let is_rhel =
-        |name: &str| RHEL_PREFIXES.iter().any(|it| name.starts_with(it)) && !name.contains("-ose-");
-    let layered = content_sets.iter().find(|name| !is_rhel(name));
+    let mut layered = content_sets.iter().filter(|name| has_programs(name) && !is_of_rhel(name));
+    let remark = |name: &String| {
+        Problem::info(CONTENT_SET, text::cut(name), "the image was built with this repository")
+    };
+    let mut problems: Vec<Problem> = layered.by_ref().take(CONTENT_SETS_MAX).map(remark).collect();
 
-    let gap = layered.map(|name| {
-        let what = "the image was built with this repository of a Red Hat product, whose advisories \
-             are not in the feed; look its packages up at access.redhat.com/security";
-        Problem::degraded("layered_product", text::cut(name), what)
-    });
-    CatalogResult { problems: gap.into_iter().collect(), ..CatalogResult::default() }
+    if layered.next().is_some() {
+        let what = format!("the image has too many repositories (limit: {CONTENT_SETS_MAX})");
+        problems.push(Problem::degraded("layered_product", format!("/{}", file.path), what));
+    }
+    CatalogResult { problems, ..CatalogResult::default() }
+}
+
+/// Decides by name, so that an image without a layered product does not need Red Hat's map.
+fn is_of_rhel(content_set: &str) -> bool {
+    // A suffix such as `__7_DOT_6` selects a minor release.
+    let name = content_set.split("__").next().unwrap_or(content_set);
+    let Some(rest) = name.strip_prefix("rhel-") else {
+        return RHEL_PREFIXES.iter().any(|prefix| name.starts_with(prefix));
+    };
+
+    // Before RHEL 8, products had this prefix too: `rhel-7-server-openstack-13-rpms`.
+    let mut words = rest.split('-');
+    match words.next().map(str::parse::<u8>) {
+        Some(Ok(8..)) => words.all(|word| word != "ose"),
+        Some(Ok(_)) => words.all(|word| BASE_WORDS.contains(&word) || word.parse::<u8>().is_ok()),
+        Some(Err(_)) | None => false,
+    }
 }

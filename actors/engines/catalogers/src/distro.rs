@@ -9,7 +9,7 @@ pub(crate) const CATALOGER: Cataloger = Cataloger {
     name: "distro",
     about: "Linux distribution: os-release and older release files",
     reads: Reads::Installed,
-    version: 2,
+    version: 3,
     endings: &[],
     wants,
     catalog,

@@ -49,3 +49,7 @@ pub const NEED_BYTES_MAX: usize = 16 << 20;
 /// Length of a string in a macOS property list, in bytes or UTF-16 units. Names and versions are
 /// far shorter.
 pub(crate) const BUNDLE_TEXT_MAX: usize = 1024;
+
+/// Repositories of Red Hat's layered products in one content manifest. An image may list each for
+/// four architectures.
+pub const CONTENT_SETS_MAX: usize = 128;

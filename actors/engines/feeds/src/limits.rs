@@ -233,3 +233,9 @@ pub const PUBLISHED_VERSIONS: usize = 20_000;
 
 /// Time without a change after which a busy feed causes a warning. It outlasts any holiday.
 pub const FROZEN_MS: i64 = 30 * 86_400_000;
+
+/// Bytes of Red Hat's map of content sets. In 2023, its 8,400 entries had 1 MB without their URLs.
+pub const CONTENT_SETS_BYTES: u64 = 64 << 20;
+
+/// CPEs of one of Red Hat's content sets. The most in 2023 was 25.
+pub const CONTENT_SET_CPES: usize = 256;

@@ -2,7 +2,7 @@
 
 use crate::parallel::Threads;
 use crate::skips::StatementCounts;
-use crate::source::{ALPINE_RATINGS, CHAINGUARD_ARCHIVE, Format, NVD_FILES, Source};
+use crate::source::{ALPINE_RATINGS, CHAINGUARD_ARCHIVE, CONTENT_SETS, Format, NVD_FILES, Source};
 use crate::text::Problems;
 use crate::{
     alpine, arch, bodhi, chainguard, debian, echo, eol, epss, ghsa, kev, limits, nvd, osv, oval,
@@ -216,6 +216,9 @@ fn read(
         Format::Rejections => alpine::rejections::parse(source.name, input, &mut out)?,
         Format::DebianAdvisories => debian::advisories::parse(source.name, input, &mut out)?,
         Format::Ubuntu => ubuntu::parse(source.name, document, input, threads, &mut out)?,
+        Format::RedHatVex if document == CONTENT_SETS => {
+            rhel::content_sets::parse(source.name, input, &mut out)?;
+        }
         Format::RedHatVex => rhel::parse(source.name, input, threads, &mut out)?,
         Format::Oval(dialect) => oval::parse(source.name, dialect, document, input, &mut out)?,
         Format::Photon => photon::parse(source.name, document, input, &mut out)?,

@@ -10,8 +10,10 @@
 //! `products` resolves the IDs, `statements` collects their statuses, `ratings` finds their
 //! severities, and `rows` converts the result to rows.
 //!
-//! Container images and products other than the distribution are ignored.
+//! The RPM packages of layered products get records of their own, and `content_sets` links these
+//! products to images. Other components, such as container images, are ignored.
 
+pub(crate) mod content_sets;
 mod products;
 mod ratings;
 mod rows;
@@ -24,8 +26,12 @@ use kedge_artifact::advisory::{Advisory, Vulnerability};
 use products::{Products, Tree};
 use ratings::{Ratings, Score, Threat};
 use serde::Deserialize;
+use statements::Statements;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
+
+/// Hashing the long product IDs with SipHash takes a tenth of the parser's time.
+type IdMap<K, V> = std::collections::HashMap<K, V, foldhash::fast::RandomState>;
 
 #[derive(Deserialize)]
 struct Document<'a> {
@@ -139,19 +145,30 @@ fn document(driver: &str, bytes: &[u8], out: &mut Output<'_>) -> Result<Vec<Advi
             return Err("invalid CVE ID".into());
         }
 
-        let statements = statements::collect(flaw, &products, &mut out.statements);
+        let [of_rhel, layered] = statements::collect(flaw, &products, &mut out.statements);
         let ratings = Ratings::new(driver, &document.document, flaw)?;
-        let rows = rows::of(&statements, &ratings)?;
-        if rows.len() > limits::ROWS {
-            return Err(format!("too many affected packages (limit: {})", limits::ROWS));
+        let mut add = |statements: &Statements<'_>, rows: Vec<_>| {
+            if rows.len() > limits::ROWS {
+                return Err(format!("too many affected packages (limit: {})", limits::ROWS));
+            }
+
+            // `Output` counts each row as a statement, but a row stands for many product IDs.
+            let used: usize = statements.values().map(|status| status.statement_count).sum();
+            out.statements.total += used.saturating_sub(rows.len()) as u64;
+
+            if !rows.is_empty() {
+                let vulnerability = vulnerability(driver, &document.document, flaw);
+                advisories.extend(record::split_by_rating(vulnerability, rows));
+            }
+            Ok(())
+        };
+        add(&of_rhel, rows::of(&of_rhel, &ratings)?)?;
+
+        // An error in a product's statements must not remove those about RHEL.
+        let added = rows::of_layered(&layered, &ratings).and_then(|rows| add(&layered, rows));
+        if let Err(message) = added {
+            out.skip("rhel_document_unusable", &flaw.cve, message);
         }
-
-        // `Output` counts each row as a statement, but a row stands for many product IDs.
-        let used: usize = statements.values().map(|status| status.statement_count).sum();
-        out.statements.total += used.saturating_sub(rows.len()) as u64;
-
-        let vulnerability = vulnerability(driver, &document.document, flaw);
-        advisories.extend(record::split_by_rating(vulnerability, rows));
     }
     Ok(advisories)
 }

@@ -32,6 +32,9 @@ pub const TOPIC_ENDING: &str = ".updateinfo";
 /// The file that names a CSAF provider's newest archive, and the name of the resulting document.
 pub const ARCHIVE_LATEST: &str = "archive_latest.txt";
 
+/// Red Hat's map from content sets to products, at the feed's second base URL.
+pub const CONTENT_SETS: &str = "repository-to-cpe.json";
+
 /// Start of the paths of NVD's feed files (<https://nvd.nist.gov/vuln/data-feeds>).
 pub const NVD_FILES: &str = "feeds/json/cve/2.0/nvdcve-2.0-";
 
@@ -327,17 +330,18 @@ impl Source {
                 Paging::Nvd { path } | Paging::Bodhi { path } | Paging::GitHub { path, .. },
             )
             | Documents::Pointer(path) => Some(vec![path]),
-            Documents::CsafArchive(_) => Some(vec![ARCHIVE_LATEST]),
+            Documents::CsafArchive(_) => Some(vec![ARCHIVE_LATEST, CONTENT_SETS]),
             Documents::Repositories(list) => Some(list.iter().map(|one| one.path).collect()),
         }
     }
 
-    /// Returns a second base URL. For NVD, it is the location of the feed files. For a feed with
-    /// one document, it is a fallback or has the [`Source::successor`].
+    /// Returns a second base URL. For NVD, it is the location of the feed files, and for Red Hat
+    /// that of [`CONTENT_SETS`]. For a feed with one document, it is a fallback or has the [`Source::successor`].
     #[must_use]
     pub fn second_base_url(&self) -> Option<&'static str> {
         match self.name {
             "nvd" => Some("https://nvd.nist.gov"),
+            "rhel" => Some("https://security.access.redhat.com/data/metrics"),
             // CISA's own mirror, for networks that www.cisa.gov blocks.
             "kev" => Some("https://raw.githubusercontent.com/cisagov/kev-data/main"),
             // The former host, which existing mirrors still use in their paths.
@@ -381,7 +385,9 @@ impl Source {
                 document != AMAZON_EXTRAS && self.ecosystem_of(document).is_none()
             }
             Scope::Ecosystem { name } => {
-                self.format == Format::GitHub || self.ecosystem_of(document) == Some(name)
+                self.format == Format::GitHub
+                    || document == CONTENT_SETS
+                    || self.ecosystem_of(document) == Some(name)
             }
             Scope::Cpe => self.format == Format::Nvd && document != NVD_LOOKUPS,
         }

@@ -12,6 +12,7 @@ use kedge_artifact::time::Timestamp;
 use kedge_artifact::ubuntu;
 
 use crate::channels::Channels;
+use crate::layered::{LayeredProducts, product_tag};
 use crate::matchers::Role;
 use crate::matchers::os::source_name;
 use crate::{MatchOptions, vendor};
@@ -33,6 +34,7 @@ pub(crate) struct DistroData {
     /// not fixed.
     pub(crate) disclosures: Option<(Scope, Timestamp)>,
     pub(crate) channels: Channels,
+    pub(crate) layered: LayeredProducts,
     /// True for a derivative of the distribution that publishes the feed.
     is_derivative: bool,
     /// True if the feed also lists unfixed vulnerabilities, so that it can replace language feeds.
@@ -64,7 +66,8 @@ impl DistroData {
     /// Returns true if Red Hat built the package for a product that RHEL's advisories do not cover.
     pub(crate) fn is_of_layered_product(&self, package: &Package) -> bool {
         matches!(&self.base, Scope::Distro { id, .. } if id == "rhel")
-            && vendor::is_of_layered_product(package)
+            && package.kind == Rpm
+            && product_tag(&package.version).is_some()
     }
 
     /// Returns true if there is no evidence that the distribution's advisories cover the package:
@@ -277,6 +280,7 @@ pub(crate) fn choose(
         fetched,
         disclosures,
         channels,
+        layered: LayeredProducts::of(sbom, &base, source, problems),
         is_derivative: !family.ids.contains(&distro.id.as_str()),
         // A feed that omits unfixed vulnerabilities cannot show that a language package is
         // unaffected.

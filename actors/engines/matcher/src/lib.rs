@@ -20,6 +20,7 @@ pub mod limits;
 
 mod channels;
 mod distro;
+mod layered;
 mod matchers;
 mod owner;
 mod shared;
@@ -71,6 +72,7 @@ pub use channels::{has_extended_support, has_fips_builds, shows_extended_support
 pub use coverage::{NVD_DATA_MISSING, lacks_rating};
 pub use dedupe::highest_epss;
 pub use headers::{KERNEL_HEADERS, KERNEL_HEADERS_SUPPRESSED};
+pub use layered::{content_set_remark, content_sets};
 pub use matchers::java::{JAVA_NOT_IDENTIFIED, VENDOR_RECORDS_MISSING};
 pub use matchers::kinds::{ecosystem_of, is_same_name, scheme_of};
 pub use names::{is_in_range, names};

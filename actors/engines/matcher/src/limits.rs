@@ -67,3 +67,7 @@ pub const VEX_PRODUCT_CHARS_MAX: usize = 300;
 /// Days after an erratum in which another one for the next minor release counts as the same fix.
 /// Nearly all of AlmaLinux's follow within 60 days. A later erratum may complete a partial fix.
 pub const REISSUE_DAYS_MAX: i64 = 90;
+
+/// Maximum number of scopes of Red Hat's layered products per SBOM. Each RPM package is looked up in
+/// all of them. One repository has up to 25 streams, each with up to three parents.
+pub const LAYERED_SCOPES_MAX: usize = 256;

@@ -381,7 +381,7 @@ pub(crate) fn canonical(architecture: &str) -> &str {
 /// The row's module must be a prefix of the package's label, as `nodejs:16` is of
 /// `nodejs:16:8060020220101:ad008a3a`. An empty label means that the package is not modular. An
 /// unknown label matches every module.
-fn module_fits(row: &Affected, package: &Package) -> bool {
+pub(crate) fn module_fits(row: &Affected, package: &Package) -> bool {
     let label = match &package.details {
         PackageDetails::Rpm { module, .. } => module.as_deref(),
         PackageDetails::None

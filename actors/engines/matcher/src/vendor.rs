@@ -132,21 +132,6 @@ fn is_stable_update(version: &str) -> bool {
     })
 }
 
-/// Returns true for Red Hat's build for a product on top of RHEL, such as OpenShift or Satellite.
-/// Its release has the product's tag (`.el9ap`, `.rhaos4.16.el9`), and RHEL's advisories omit it.
-pub(crate) fn is_of_layered_product(package: &Package) -> bool {
-    let release = package.version.rsplit_once('-').map_or("", |(_, release)| release);
-    let is_product_tag = |tag: &str| {
-        let product = tag.strip_prefix("el").filter(|rest| rest.starts_with(char::is_numeric));
-        let product = product.unwrap_or_default().trim_start_matches(char::is_numeric);
-        // `a` is RHEL for another architecture, and `fdp` is part of RHEL's advisories.
-        product.len() > 1 && product != "fdp" && product.starts_with(char::is_alphabetic)
-            || tag.starts_with("rhaos")
-            || ["assembly", "jbcs"].contains(&tag)
-    };
-    package.kind == PackageKind::Rpm && release.split('.').any(is_product_tag)
-}
-
 /// Returns true if the maintainer is a team of the packaged project, such as `NGINX Packaging` for
 /// `nginx`, and not of the distribution.
 fn is_packaged_by_its_project(package: &Package, maintainer: &str) -> bool {

@@ -4,9 +4,12 @@
 //! `data/products.toml` has one entry for each product, which catalogers, feed parsers and the
 //! matcher all read. `product` describes an entry, `catalog` finds entries by their names, and
 //! `spelling` compares the names in CVE records. The crate does no I/O.
+//!
+//! `red_hat` names Red Hat's products on top of RHEL.
 
 mod catalog;
 mod product;
+pub mod red_hat;
 mod spelling;
 mod windows;
 

@@ -5,6 +5,7 @@ use crate::names;
 use crate::source::Source;
 use kedge_artifact::advisory::{Advisory, Affected, Candidate, Scope, Vulnerability};
 use kedge_artifact::time::Timestamp;
+use kedge_products::red_hat::{CONTENT_SETS_SCOPE, Stream};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -48,6 +49,8 @@ impl Dataset {
             self.parts().iter().flat_map(|p| p.scopes.iter().map(|count| &count.scope)).collect();
         scopes.sort_unstable();
         scopes.dedup();
+        scopes.retain(|scope| scope.label() != CONTENT_SETS_SCOPE);
+
         let mut hits = Vec::new();
         for scope in scopes {
             let name = names::normalized(scope, name.trim());
@@ -66,6 +69,9 @@ impl Dataset {
     /// Returns row counts and fetch times, sorted by feed and scope.
     #[must_use]
     pub fn groups(&self) -> Vec<Group> {
+        // Red Hat's products have hundreds of scopes.
+        let layered = Scope::of_label("rhel:all+layered");
+
         let mut groups: BTreeMap<(String, Option<Scope>), Group> = BTreeMap::new();
         for part in self.parts() {
             let fetched = self.manifest().input(&part.driver, &part.document).map(|i| i.fetched);
@@ -81,7 +87,8 @@ impl Dataset {
                 group.fetched = group.fetched.min(fetched);
             };
             for count in &part.scopes {
-                add(Some(&count.scope), count.rows);
+                let is_layered = Stream::of_label(&count.scope.label()).is_some();
+                add(Some(if is_layered { &layered } else { &count.scope }), count.rows);
             }
             // Any other part without scopes is an empty document, such as an Alpine repository
             // without fixes.

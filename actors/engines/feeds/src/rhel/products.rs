@@ -1,14 +1,13 @@
 //! Resolves the product IDs of a CSAF document to packages and releases.
 
-use super::Id;
+use super::{Id, IdMap};
 use crate::skips::OTHER_PRODUCT;
 use crate::{limits, record, text};
 use kedge_artifact::advisory::{Level, Scope};
 use kedge_artifact::rpm_module::{UNKNOWN_STREAM, is_modular};
-use packageurl::PackageUrl;
+use kedge_products::red_hat::Stream;
 use serde::Deserialize;
-use std::collections::HashMap;
-use std::str::FromStr;
+use std::borrow::Cow;
 
 /// Maximum depth of relationships to follow, as in a package in a module in a platform.
 const STEPS: usize = 4;
@@ -61,10 +60,10 @@ struct FullProductName<'a> {
     product_id: Id<'a>,
 }
 
-/// A package of the distribution.
+/// An RPM package.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Package {
-    pub(super) name: String,
+pub(super) struct Package<'a> {
+    pub(super) name: Cow<'a, str>,
     /// `None` if the package URL has no architecture.
     pub(super) level: Option<Level>,
     /// Includes the epoch. Empty if the statement applies to all versions.
@@ -77,22 +76,27 @@ pub(super) struct Package {
     pub(super) architecture: String,
 }
 
-enum ResolvedProduct {
+pub(super) enum Platform {
     Release(Scope),
-    Package(Package),
+    Layered(Scope),
+}
+
+enum ResolvedProduct<'a> {
+    Platform(Platform),
+    Package(Package<'a>),
     /// Another platform, or a component that is not installed as a system package.
     Other,
 }
 
 /// The products of one document.
 pub(super) struct Products<'a> {
-    known: HashMap<&'a str, ResolvedProduct>,
-    parts: HashMap<&'a str, (&'a str, &'a str)>,
+    known: IdMap<&'a str, ResolvedProduct<'a>>,
+    parts: IdMap<&'a str, (&'a str, &'a str)>,
 }
 
 impl<'a> Products<'a> {
     pub(super) fn new(tree: &'a Tree<'a>) -> Self {
-        let mut known = HashMap::new();
+        let mut known = IdMap::default();
         let mut waiting: Vec<&Branch<'_>> = tree.branches.iter().collect();
         while let Some(branch) = waiting.pop() {
             waiting.extend(&branch.branches);
@@ -111,8 +115,8 @@ impl<'a> Products<'a> {
         Self { known, parts: tree.relationships.iter().map(part).collect() }
     }
 
-    /// Returns the release and package for a product ID, or the reason to skip the product.
-    pub(super) fn find(&self, id: &str) -> Result<(&Scope, &Package), &'static str> {
+    /// Returns the platform and package for a product ID, or the reason to skip the product.
+    pub(super) fn find(&self, id: &str) -> Result<(&Platform, &Package<'a>), &'static str> {
         const UNKNOWN: &str = "unknown_product";
 
         let (part, mut whole) = self.parts.get(id).copied().unwrap_or((id, id));
@@ -121,26 +125,32 @@ impl<'a> Products<'a> {
             whole = outer;
         }
 
-        let ResolvedProduct::Release(scope) = self.known.get(whole).ok_or(UNKNOWN)? else {
+        let ResolvedProduct::Platform(platform) = self.known.get(whole).ok_or(UNKNOWN)? else {
             return Err(OTHER_PRODUCT);
         };
-        let ResolvedProduct::Package(package) = self.known.get(part).ok_or(UNKNOWN)? else {
-            return Err(OTHER_PRODUCT);
-        };
-        Ok((scope, package))
+        match (platform, self.known.get(part)) {
+            (_, Some(ResolvedProduct::Package(package))) => Ok((platform, package)),
+            (Platform::Release(_), None) => Err(UNKNOWN),
+            // The Java libraries of a product often have no package URL.
+            (Platform::Layered(_), None) | (_, Some(_)) => Err(OTHER_PRODUCT),
+        }
     }
 }
 
 impl Helper<'_> {
     /// Returns `None` if the identifier has an unknown form.
-    fn resolve(&self) -> Option<ResolvedProduct> {
+    fn resolve(&self) -> Option<ResolvedProduct<'_>> {
         let cpe = self.cpe.as_ref().map_or("", |cpe| &cpe.0);
         let purl = self.purl.as_ref().map_or("", |purl| &purl.0);
         if let Some(scope) = release(cpe) {
-            return Some(ResolvedProduct::Release(scope));
+            return Some(ResolvedProduct::Platform(Platform::Release(scope)));
+        }
+        if let Some(stream) = Stream::of_cpe(cpe) {
+            let scope = Scope::of_label(&stream.label());
+            return Some(ResolvedProduct::Platform(Platform::Layered(scope)));
         }
 
-        // Nearly half of the packages are for debugging, and parsing a package URL is slow.
+        // Nearly half of the packages are for debugging.
         let path = purl.split(['@', '?']).next().unwrap_or_default();
         if path.ends_with("-debuginfo") || path.ends_with("-debugsource") {
             return Some(ResolvedProduct::Other);
@@ -181,15 +191,48 @@ fn release(cpe: &str) -> Option<Scope> {
     Some(record::distro("rhel", version, channel))
 }
 
-/// Parses `pkg:rpm/redhat/NAME@VERSION?arch=…&epoch=…&rpmmod=NAME:STREAM:VERSION:CONTEXT`.
-fn package(purl: &str) -> Option<Package> {
-    if !purl.starts_with("pkg:rpm/redhat/") {
-        return None;
+/// The parts of a package URL. `PackageUrl` copies each part, which is too slow for this archive.
+#[derive(Default)]
+struct RpmUrl<'a> {
+    name: Cow<'a, str>,
+    version: Cow<'a, str>,
+    architecture: Cow<'a, str>,
+    epoch: Cow<'a, str>,
+    module: Cow<'a, str>,
+}
+
+impl<'a> RpmUrl<'a> {
+    /// Parses `pkg:rpm/redhat/NAME@VERSION?arch=…&epoch=…&rpmmod=NAME:STREAM:VERSION:CONTEXT`.
+    fn parse(purl: &'a str) -> Option<Self> {
+        let rest = purl.strip_prefix("pkg:rpm/redhat/")?.split('#').next()?;
+        let (rest, qualifiers) = rest.split_once('?').unwrap_or((rest, ""));
+        let (path, version) = rest.split_once('@').unwrap_or((rest, ""));
+        let name = decode(path.rsplit('/').next()?)?;
+
+        let mut url = Self { name, version: decode(version)?, ..Self::default() };
+        for (key, value) in qualifiers.split('&').filter_map(|pair| pair.split_once('=')) {
+            match key {
+                "arch" => url.architecture = decode(value)?,
+                "epoch" => url.epoch = decode(value)?,
+                "rpmmod" => url.module = decode(value)?,
+                _ => {}
+            }
+        }
+        Some(url)
     }
-    let purl = PackageUrl::from_str(purl).ok()?;
-    let qualifier = |name| purl.qualifiers().get(name).map(AsRef::as_ref).unwrap_or_default();
+}
+
+fn decode(text: &str) -> Option<Cow<'_, str>> {
+    if !text.contains('%') {
+        return Some(Cow::Borrowed(text));
+    }
+    percent_encoding::percent_decode_str(text).decode_utf8().ok()
+}
+
+fn package(purl: &str) -> Option<Package<'_>> {
+    let purl = RpmUrl::parse(purl)?;
     let mut module = String::new();
-    let label = qualifier("rpmmod");
+    let label = purl.module;
     if !label.is_empty() {
         let mut words = label.split(':');
         let (name, stream) = (words.next()?, words.next()?);
@@ -199,26 +242,24 @@ fn package(purl: &str) -> Option<Package> {
         }
         module = format!("{name}:{stream}");
     }
-    let version = match purl.version().unwrap_or_default() {
-        "" => String::new(),
-        version => match qualifier("epoch") {
-            "" => format!("0:{version}"),
-            epoch => format!("{epoch}:{version}"),
-        },
+    let version = match (purl.epoch.as_ref(), purl.version.as_ref()) {
+        (_, "") => String::new(),
+        ("", version) => ["0:", version].concat(),
+        (epoch, version) => [epoch, ":", version].concat(),
     };
-    let name = purl.name().to_owned();
+    let name = purl.name;
     let usable = text::is_word(&name, limits::NAME_CHARS) && version.len() <= limits::VERSION_CHARS;
     if !usable || version.chars().any(char::is_control) {
         return None;
     }
-    let architecture = qualifier("arch");
+    let architecture = purl.architecture.as_ref();
     let mut level = match architecture {
         "" => None,
         "src" | "source" => Some(Level::Source),
         _ => Some(Level::Binary),
     };
 
-    let build = purl.version().and_then(module_build);
+    let build = module_build(&purl.version);
     if let Some((stream, _)) = build {
         module = format!("{name}:{stream}");
         level = Some(Level::Source);
@@ -272,7 +313,7 @@ mod tests {
             "pkg:rpm/redhat/httpd@2.4.37-65.module%2Bel8.10.0%2B1?arch=src&rpmmod=httpd:2.4:81:48",
         );
         let found = found.unwrap();
-        assert_eq!((found.name.as_str(), found.level), ("httpd", Some(Level::Source)));
+        assert_eq!((found.name.as_ref(), found.level), ("httpd", Some(Level::Source)));
         assert_eq!(found.version, "0:2.4.37-65.module+el8.10.0+1");
         assert_eq!(found.module, "httpd:2.4");
         let plain = package("pkg:rpm/redhat/openssl@3.0.7-27.el9?arch=s390x&epoch=1").unwrap();

@@ -36,7 +36,7 @@ struct Vector<'a> {
     text: Cow<'a, str>,
 }
 
-type ProductIds<'a> = HashSet<Id<'a>>;
+type ProductIds<'a> = HashSet<Id<'a>, foldhash::fast::RandomState>;
 
 /// The ratings of one CVE. The long lists of products are parsed only if ratings differ.
 pub(super) struct Ratings<'a> {

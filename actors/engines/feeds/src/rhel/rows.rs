@@ -33,6 +33,22 @@ pub(super) fn of<'a>(
     Ok(rated)
 }
 
+/// Like [`of`], for layered products. Satellite's packages have a module label without being built
+/// as modules, and statements often omit it. So only a modular fix is limited to its module.
+pub(super) fn of_layered<'a>(
+    statements: &Statements<'a>,
+    ratings: &Ratings<'a>,
+) -> Result<Vec<(Vec<Severity>, Affected)>, String> {
+    let mut rated = of(statements, ratings)?;
+    for (_, row) in &mut rated {
+        let is_modular = row.fix.versions.iter().all(|version| rpm_module::is_modular(version));
+        if row.fix.state != FixState::Fixed || !is_modular {
+            row.qualifiers.module = None;
+        }
+    }
+    Ok(rated)
+}
+
 /// `vex-feed/` lists the current minor release only under its EUS stream (`rhel-9.8.z.eus`), and
 /// leaves the main line affected in the previous one (`rhel-9.7.z`). That stream's fix is then the
 /// fix of the main line.

@@ -1,8 +1,8 @@
 //! Collects the product statuses of one CVE by release and package.
 
-use super::products::{Package, Products};
-use super::{Flaw, Id, Remediation};
-use crate::skips::StatementCounts;
+use super::products::{Package, Platform, Products};
+use super::{Flaw, Id, IdMap, Remediation};
+use crate::skips::{OTHER_PRODUCT, StatementCounts};
 use kedge_artifact::advisory::{FixState, Level, Scope};
 use kedge_artifact::rpm_module::{UNKNOWN_STREAM, is_in_stream};
 use std::cmp::Ordering;
@@ -115,16 +115,21 @@ struct Statement<'a> {
     id: &'a Id<'a>,
     status: Status,
     scope: &'a Scope,
-    package: &'a Package,
+    package: &'a Package<'a>,
 }
 
+/// Returns the statuses in RHEL, and those in layered products.
 pub(super) fn collect<'a>(
     flaw: &'a Flaw<'a>,
     products: &'a Products<'a>,
     counts: &mut StatementCounts,
-) -> Statements<'a> {
-    let resolved = resolve(flaw, products, counts);
+) -> [Statements<'a>; 2] {
     let remedies = Remedies::of(flaw);
+    resolve(flaw, products, counts).map(|resolved| by_package(resolved, &remedies))
+}
+
+fn by_package<'a>(mut resolved: Vec<Statement<'a>>, remedies: &Remedies<'a>) -> Statements<'a> {
+    resolved.sort_by_key(|statement| statement.status != Status::Fixed);
 
     let sources = resolved.iter().filter(|it| it.package.level == Some(Level::Source));
     let groups_with_sources: BTreeSet<Group<'_>> =
@@ -161,13 +166,14 @@ pub(super) fn collect<'a>(
     statements
 }
 
-/// Returns the statements about the distribution's packages, with the fixes first.
+/// Returns the statements about RHEL's packages, and those about the packages of layered products.
 fn resolve<'a>(
     flaw: &'a Flaw<'a>,
     products: &'a Products<'a>,
     counts: &mut StatementCounts,
-) -> Vec<Statement<'a>> {
-    let mut statements = Vec::new();
+) -> [Vec<Statement<'a>>; 2] {
+    let mut of_rhel = Vec::new();
+    let mut layered = Vec::new();
     for (name, ids) in &flaw.product_status {
         let status = match name.as_str() {
             "fixed" => Status::Fixed,
@@ -185,19 +191,27 @@ fn resolve<'a>(
                 Ok((_, package)) if status == Status::Fixed && package.version.is_empty() => {
                     counts.skip("fix_without_version", 1);
                 }
-                Ok((scope, package)) => statements.push(Statement { id, status, scope, package }),
+                Ok((Platform::Release(scope), package)) => {
+                    of_rhel.push(Statement { id, status, scope, package });
+                }
+                // An erratum lists all its other packages as not affected, up to thousands. They
+                // would suppress the findings of other streams in the same repository.
+                Ok((Platform::Layered(_), _)) if status == Status::NotAffected => {
+                    counts.skip(OTHER_PRODUCT, 1);
+                }
+                Ok((Platform::Layered(scope), package)) => {
+                    layered.push(Statement { id, status, scope, package });
+                }
                 Err(reason) => counts.skip(reason, 1),
             }
         }
     }
-
-    statements.sort_by_key(|statement| statement.status != Status::Fixed);
-    statements
+    [of_rhel, layered]
 }
 
 /// Returns the package's module. If only its release shows that it is modular, other statements
 /// about the same package may name the stream.
-fn module_of<'a>(package: &'a Package, modules: &HashMap<&str, BTreeSet<&'a str>>) -> &'a str {
+fn module_of<'a>(package: &'a Package<'a>, modules: &HashMap<&str, BTreeSet<&'a str>>) -> &'a str {
     if package.module != UNKNOWN_STREAM {
         return &package.module;
     }
@@ -205,15 +219,15 @@ fn module_of<'a>(package: &'a Package, modules: &HashMap<&str, BTreeSet<&'a str>
     let has_version = |module: &&str| {
         module.split_once(':').is_some_and(|(_, stream)| is_in_stream(&package.version, stream))
     };
-    let mut named = modules.get(package.name.as_str()).into_iter().flatten().copied();
+    let mut named = modules.get(package.name.as_ref()).into_iter().flatten().copied();
     named.find(has_version).unwrap_or(UNKNOWN_STREAM)
 }
 
 /// The remediations by product.
 #[derive(Default)]
 struct Remedies<'a> {
-    errata: HashMap<&'a Id<'a>, &'a Remediation<'a>>,
-    states: HashMap<&'a Id<'a>, FixState>,
+    errata: IdMap<&'a Id<'a>, &'a Remediation<'a>>,
+    states: IdMap<&'a Id<'a>, FixState>,
 }
 
 impl<'a> Remedies<'a> {

@@ -180,7 +180,7 @@ pub(super) const UBUNTU: Source = Source {
 
 pub(super) const RHEL: Source = Source {
     name: "rhel",
-    description: "Red Hat Enterprise Linux and its support streams, including unfixed vulnerabilities",
+    description: "Red Hat Enterprise Linux, its support streams and layered products, including unfixed vulnerabilities",
     license: "CC-BY-4.0",
     attribution: "Red Hat",
     is_redistributable: true,

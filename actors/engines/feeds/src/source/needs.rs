@@ -1,6 +1,8 @@
 //! Determines which documents are needed to match the packages of a scope.
 
-use super::{ALPINE_RATINGS, AMAZON_EXTRAS, Dialect, Documents, Format, GO_ADVISORIES, Source};
+use super::{
+    ALPINE_RATINGS, AMAZON_EXTRAS, CONTENT_SETS, Dialect, Documents, Format, GO_ADVISORIES, Source,
+};
 use kedge_artifact::advisory::Scope;
 
 /// Feeds whose name differs from their distribution IDs.
@@ -52,7 +54,7 @@ impl Source {
             Scope::Ecosystem { .. } => self.ecosystem_of(document).is_none(),
             Scope::Distro { .. } => {
                 matches!(self.format, Format::Rejections | Format::DebianAdvisories)
-                    || document == AMAZON_EXTRAS
+                    || matches!(document, AMAZON_EXTRAS | CONTENT_SETS)
                     || self.name == "osv"
             }
         };
@@ -78,7 +80,7 @@ impl Source {
             || self.is_table()
             || matches!(self.format, Format::Nvd | Format::NvdOverrides)
                 && !document.starts_with(super::NVD_FILES)
-            || matches!(document, GO_ADVISORIES | ALPINE_RATINGS | AMAZON_EXTRAS)
+            || matches!(document, GO_ADVISORIES | ALPINE_RATINGS | AMAZON_EXTRAS | CONTENT_SETS)
     }
 
     /// Returns true for the tables that every scan uses: KEV, EPSS and end-of-life dates.

@@ -612,15 +612,28 @@ fn the_encoding_of_a_manifest_does_not_change_the_result() {
 }
 
 #[test]
-fn a_repository_of_a_layered_red_hat_product_is_a_gap() {
+fn only_the_repositories_of_layered_red_hat_products_are_recorded() {
     let run = |more: &str| {
         let sets = format!(r#"{{"content_sets": ["rhel-9-for-x86_64-baseos-rpms", "{more}"]}}"#);
-        gaps(&analyze(&image(), &[("root/buildinfo/content_manifests/cli.json", &sets)]))
+        analyze(&image(), &[("root/buildinfo/content_manifests/cli.json", &sets)])
+    };
+    let recorded = |name: &str| {
+        let remarks = run(name).problems.into_iter().filter(|it| it.code == "content_set");
+        Vec::from_iter(remarks.map(|it| it.place))
     };
 
-    assert_eq!(run("ubi-9-for-x86_64-appstream-rpms"), NONE);
-    assert_eq!(run("rhocp-4.16-for-rhel-9"), ["layered_product rhocp-4.16-for-rhel-9"]);
-    assert_eq!(run("\""), ["layered_product /root/buildinfo/content_manifests/cli.json"]);
+    for name in ["ubi-9-appstream-rpms", "rhel-7-server-eus-rpms__7_DOT_6", "rhocp-4-source-rpms"] {
+        assert_eq!(recorded(name), NONE);
+    }
+    for name in ["rhocp-4.16-for-rhel-9", "rhel-server-rhscl-7-rpms", "rhel-7-server-ose-4.6-rpms"]
+    {
+        assert_eq!(recorded(name), [name]);
+        assert_eq!(gaps(&run(name)), NONE);
+    }
+    for unusable in ["\"", &r#"a", "b"#.repeat(200)] {
+        let expected = ["layered_product /root/buildinfo/content_manifests/cli.json"];
+        assert_eq!(gaps(&run(unusable)), expected);
+    }
 }
 
 #[test]

@@ -12,6 +12,7 @@ use kedge_artifact::problem::Problem;
 
 use super::{Context, Lookup, Plan, Role, cpe, kinds, place, without_version};
 use crate::distro::{BACKPORT_MARK, DistroData};
+use crate::layered::LAYERED_PRODUCT;
 
 pub(super) fn plan<'a>(package: &'a Package, context: &'a Context<'a>) -> Plan<'a> {
     plan_versions(package, context, Cow::Borrowed(&package.version))
@@ -46,10 +47,11 @@ pub(super) fn plan_versions<'a>(
         return plan_upstream(package, chosen);
     }
     let mut plan = Plan::none();
-    if chosen.is_of_layered_product(package) {
-        let what = "the package is from a Red Hat product on top of RHEL, whose advisories are not \
-             in the feed; look it up at access.redhat.com/security";
-        plan.problem = Some(Problem::degraded("layered_product", place(package), what));
+    let layered = chosen.layered.scopes(package);
+    if layered.is_none() && chosen.is_of_layered_product(package) {
+        let what = "the package is from a Red Hat product on top of RHEL, but no repository of the \
+             image leads to its advisories; look it up at access.redhat.com/security";
+        plan.problem = Some(Problem::degraded(LAYERED_PRODUCT, place(package), what));
     }
 
     // A backport sorts before the version that it rebuilds, but has the same fixes.
@@ -64,7 +66,7 @@ pub(super) fn plan_versions<'a>(
         false => MatchRule::DistroSource,
     };
     let scheme = kinds::scheme_of(package.kind);
-    for (scope, role) in chosen.scopes(package) {
+    for (scope, role) in layered.unwrap_or_else(|| chosen.scopes(package).collect()) {
         let candidates = [
             (package.name.as_str(), Level::Binary, binary.clone(), MatchRule::Distro),
             (name, Level::Source, Cow::Borrowed(source), source_rule),

@@ -3,6 +3,8 @@
 //! `vex/` lists source and binary packages with their architectures and modules. `vex-feed/` lists
 //! source packages, often without either, and has a product for each minor release.
 
+mod layered;
+
 use super::{CLEAN, CVE, dataset, encode, findings, lines, rpm, scan_with};
 use crate::support::tar;
 use kedge_feeds::dataset::Dataset;
