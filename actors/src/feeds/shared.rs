@@ -1,7 +1,7 @@
 //! Shared copies of feed data. This module opens the shared copy that this cluster syncs from, and
 //! serves this cluster's own segments to `kedgectl`.
 
-use super::Feeds;
+use super::{Feeds, driver};
 use crate::limits::SEGMENT_READ_BYTES_MAX;
 use crate::options::FeedOptions;
 use crate::registries::credentials;
@@ -9,11 +9,14 @@ use crate::runtime::fault::Fault;
 use crate::runtime::shared::blocking;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::reference::Reference;
+use kedge_feeds::Source;
 use kedge_feeds::dataset::ReadAt;
-use kedge_fetch::shared::{Directory, Repository, SharedCopy, SharedError};
+use kedge_fetch::limits::{SHARED_COPY_AGE_MS, SHARED_COPY_TIMEOUT};
+use kedge_fetch::shared::{Directory, Repository, SharedCopy, SharedError, outdated_feeds};
 use kedge_fetch::{FileReader, Location, Options};
 use kedge_model::tokens::AccountName;
 use kedge_state::{feed, feed_sync};
+use std::collections::BTreeMap;
 
 /// The setting `work.feeds.from`.
 pub(super) enum Publisher {
@@ -54,6 +57,52 @@ impl Feeds {
             credentials::for_repository(&self.shared, AccountName::admin(), host, repository);
         let endpoint = endpoint.await.map_err(|error| SharedError::new(&reference, error))?;
         Ok(Box::new(Repository { client: self.shared.registry.clone(), endpoint, reference, keys }))
+    }
+
+    /// Reads the index of the shared copy, and returns why a sync would use the public sources. Such
+    /// a sync succeeds, so the status of its feeds has no error.
+    pub async fn fallback_reason(&self) -> Result<Option<String>, Fault> {
+        let has_fallback = self.shared.options.feeds.fallback && !self.shared.handle.is_drill();
+        let Some(publisher) = self.publisher.as_ref().filter(|_| has_fallback) else {
+            return Ok(None);
+        };
+
+        let configs = self.driver_configs()?;
+        let places = &self.places;
+        let options =
+            driver::fetch_options(&configs, places, &places.dir, self.now(), &BTreeMap::new());
+
+        let check = self.check_copy(publisher, &options);
+        let Ok(result) = tokio::time::timeout(SHARED_COPY_TIMEOUT, check).await else {
+            let seconds = SHARED_COPY_TIMEOUT.as_secs();
+            return Ok(Some(format!(
+                "the shared copy of the feeds timed out after {seconds} seconds"
+            )));
+        };
+
+        // An untrusted copy fails the sync.
+        Ok(result.err().filter(|error| !error.is_untrusted).map(|error| error.to_string()))
+    }
+
+    async fn check_copy(
+        &self,
+        publisher: &Publisher,
+        options: &Options,
+    ) -> Result<(), SharedError> {
+        let copy = self.shared_copy(publisher, options).await?;
+        let manifest = kedge_fetch::shared::manifest(&*copy).await?;
+
+        // A copy omits the optional feeds that may not be redistributed.
+        let mut outdated = outdated_feeds(&manifest, options, SHARED_COPY_AGE_MS);
+        outdated.retain(|name, _| {
+            Source::named(name).is_some_and(|it| it.default_enabled) && !Source::has_fallback(name)
+        });
+
+        let Some((_, reason)) = outdated.pop_first() else { return Ok(()) };
+        let others = Vec::from_iter(outdated.into_keys()).join(", ");
+        let cause =
+            if others.is_empty() { reason } else { format!("{reason} (also affected: {others})") };
+        Err(SharedError::new(copy.place(), cause))
     }
 
     /// Returns the manifest of the active generation as JSON, or `None` without a generation.

@@ -74,3 +74,20 @@ fn hosts_lists_upstreams_fallbacks_and_redirect_targets() {
     assert!(!has_wordfence(&[]) && has_wordfence(&["--all"]));
     assert_ne!(home.run(&["db", "hosts", "--driver", "unknown"]).code, 0);
 }
+
+#[test]
+fn hosts_lists_the_shared_copy_and_the_sources_that_complete_it() {
+    let home = Home::new();
+    let hosts = |flags: &[&str]| {
+        let command =
+            ["db", "hosts", "-o", "name", "--mirror", "https://mirror.invalid", "--feeds-from"];
+        home.ok(&[&command, flags].concat()).stdout
+    };
+    let copy = "https://user:secret@copy.invalid/feeds";
+
+    assert_eq!(hosts(&[copy]), "copy.invalid\n");
+    assert_eq!(hosts(&[copy, "--feeds-fallback"]), "copy.invalid\nmirror.invalid\n");
+    assert_eq!(hosts(&[copy, "--driver", "wolfi"]), "copy.invalid\nmirror.invalid\n");
+    assert_eq!(hosts(&["oci://registry.invalid/team/feeds:latest"]), "registry.invalid\n");
+    assert_eq!(hosts(&["directory"]), "");
+}

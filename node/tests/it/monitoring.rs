@@ -92,6 +92,30 @@ async fn diagnostics_report_what_a_new_node_lacks() {
 }
 
 #[tokio::test]
+async fn diagnostics_name_a_shared_copy_that_syncs_fall_back_from() {
+    let copy = tempfile::tempdir().unwrap();
+    let place = copy.path().display().to_string();
+    let key_file = format!("{place}/key.pub");
+    let key = "MCowBQYDK2VwAyEAVaoP7to7BX8LHlb42x+1tjGHnGGzP3t1aW0HINeCvSs=";
+    let pem = format!("-----BEGIN PUBLIC KEY-----\n{key}\n-----END PUBLIC KEY-----\n");
+    std::fs::write(&key_file, pem).unwrap();
+
+    let node = TestNode::start_with(|config| {
+        config.work.feeds.from.clone_from(&place);
+        config.work.feeds.keys = vec![key_file];
+        config.work.feeds.fallback = true;
+    })
+    .await;
+    node.sync_feeds().await;
+
+    let diagnosis = node.admin.get("/kedge/v1/system/doctor").await.json();
+    let mut findings = diagnosis["findings"].as_array().unwrap().iter();
+    let finding = findings.find(|it| it["message"].as_str().unwrap().contains(&place)).unwrap();
+    assert_eq!(finding["level"], "warn");
+    assert!(finding["advice"].as_str().unwrap().contains("public sources"), "{finding}");
+}
+
+#[tokio::test]
 async fn an_expired_tls_certificate_is_reported() {
     let dir = tempfile::tempdir().unwrap();
     let key = rcgen::KeyPair::generate().unwrap();

@@ -54,4 +54,5 @@ pub use kedge_egress::Proxy;
 pub use manifest::MediaType;
 pub use options::Options;
 pub use reader::{BlobReader, Pump};
+pub use session::base_url;
 pub use steps::{Step, StepName, StepResult};

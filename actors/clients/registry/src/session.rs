@@ -73,7 +73,8 @@ fn api_host(host: &str) -> &str {
     }
 }
 
-fn base_url(scheme: &str, host: &str) -> Result<Url, Error> {
+/// Returns the URL of the API of the registry at `host[:port]`.
+pub fn base_url(scheme: &str, host: &str) -> Result<Url, Error> {
     let fail = || Error::HostInvalid(host.chars().take(100).collect());
     if host.is_empty() || host.contains(['/', '\\', '@', '?', '#', '%', ' ', '\t', '\r', '\n']) {
         return Err(fail());

@@ -1,6 +1,7 @@
 //! `db hosts`: the hosts that a firewall or proxy must allow for feed downloads.
 
-use super::sources::{ThirdPartyFlag, location};
+use super::shared::SharedFlags;
+use super::sources::{OPTIONAL_FEEDS, ThirdPartyFlag, location};
 use crate::Session;
 use crate::exit::{Exit, Failure};
 use crate::output::list::{ListOutput, column, whole, wraps};
@@ -11,7 +12,9 @@ use kedge_egress::{Proxy, ProxyConfig};
 use kedge_feeds::SOURCES;
 use kedge_fetch::Options;
 use serde::Serialize;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
+use url::Url;
 
 #[derive(Debug, Args)]
 pub(crate) struct HostsArgs {
@@ -26,6 +29,8 @@ pub(crate) struct HostsArgs {
     mirror: Option<String>,
     #[command(flatten)]
     third_parties: ThirdPartyFlag,
+    #[command(flatten)]
+    shared: SharedFlags,
     #[command(flatten)]
     output: ListOutput,
 }
@@ -43,6 +48,29 @@ struct HostRow {
     feeds: Vec<&'static str>,
 }
 
+/// Returns the origins of the shared copy and of the public sources, each with its feeds.
+fn endpoints(
+    session: &Session,
+    args: &HostsArgs,
+    options: &Options,
+) -> Result<BTreeMap<Url, BTreeSet<&'static str>>, Failure> {
+    // A copy omits the optional feeds, so scans fetch them directly even without a fallback.
+    let is_direct = |feed: &&str| OPTIONAL_FEEDS.contains(feed);
+
+    let mut endpoints = options.endpoints();
+    if args.shared.is_set() && !args.shared.feeds_fallback {
+        endpoints.values_mut().for_each(|feeds| feeds.retain(is_direct));
+        endpoints.retain(|_, feeds| !feeds.is_empty());
+    }
+
+    for url in args.shared.urls(session)? {
+        let origin = Url::parse(&url.origin().ascii_serialization()).map_err(Failure::usage)?;
+        let feeds = SOURCES.iter().filter(|source| options.fetches(source)).map(|it| it.name);
+        endpoints.entry(origin).or_default().extend(feeds.filter(|feed| !is_direct(feed)));
+    }
+    Ok(endpoints)
+}
+
 /// Runs `db hosts`. It opens no connection and no database.
 pub(super) fn run(session: &Session, args: &HostsArgs) -> Result<Exit, Failure> {
     let mut options = Options::new(PathBuf::new(), PathBuf::new(), text::now());
@@ -54,7 +82,7 @@ pub(super) fn run(session: &Session, args: &HostsArgs) -> Result<Exit, Failure> 
     }
     let proxies = ProxyConfig::installed();
     let mut rows = Vec::new();
-    for (url, feeds) in options.endpoints() {
+    for (url, feeds) in endpoints(session, args, &options)? {
         let proxy = proxies.proxy_for(&url).map_err(|fault| Failure::usage(fault.what))?;
         rows.push(HostRow {
             host: url.host_str().unwrap_or_default().to_owned(),

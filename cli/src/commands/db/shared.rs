@@ -3,6 +3,7 @@
 use super::sources::location;
 use crate::Session;
 use crate::commands::scan::registry::RegistryFlags;
+use crate::context::{Config, Connection};
 use crate::exit::Failure;
 use clap::Args;
 use clap::builder::FalseyValueParser;
@@ -11,13 +12,14 @@ use kedge_api::kedge::feeds::{GetFeedManifest, ReadFeedSegment, ReadSegmentQuery
 use kedge_artifact::reference::Reference;
 use kedge_client::Client;
 use kedge_feeds::dataset::{Manifest, SegmentFile};
-use kedge_fetch::Options;
 use kedge_fetch::bundle::PublicKey;
 use kedge_fetch::shared::{
     Directory, ManifestError, Repository, SharedCopy, SharedError, WithTimeouts,
 };
+use kedge_fetch::{Location, Options};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
+use url::Url;
 
 /// Bytes of a segment that a node returns for one request.
 const NODE_READ_BYTES: usize = 4 << 20;
@@ -46,6 +48,27 @@ impl SharedFlags {
     /// Returns true if the copy is on another machine.
     pub(super) fn is_remote(&self) -> bool {
         self.feeds_from.as_ref().is_some_and(|place| place == "node" || place.contains("://"))
+    }
+
+    /// Returns the URLs at which the copy is read, without connecting to them.
+    pub(super) fn urls(&self, session: &Session) -> Result<Vec<Url>, Failure> {
+        let Some(place) = self.feeds_from.as_deref().filter(|_| self.is_remote()) else {
+            return Ok(Vec::new());
+        };
+        if place == "node" {
+            return Ok(Connection::resolve(session.overrides(), &Config::load()?)?.urls);
+        }
+
+        if let Some(name) = place.strip_prefix(Repository::SCHEME) {
+            let reference: Reference = name.parse().map_err(Failure::usage)?;
+            let url = kedge_registry::base_url("https", &reference.registry);
+            return Ok(vec![url.map_err(Failure::usage)?]);
+        }
+
+        Ok(match location(place)? {
+            Location::Web(url) => vec![url],
+            Location::Directory(_) => Vec::new(),
+        })
     }
 
     /// Opens the copy, if there is one. `options` has the proxy and the certificates for a URL.

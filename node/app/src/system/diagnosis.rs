@@ -430,8 +430,20 @@ pub(crate) async fn diagnose(cx: &Context, caller: &Identity) -> Result<Vec<Find
     findings.extend(super::workers::check(cx)?);
     findings.extend(documents::check(cx).await);
     findings.extend(growth);
+    if let Some(warning) = check_shared_copy(cx).await? {
+        findings.retain(|it| it.check != warning.check || it.level != Level::Ok);
+        findings.push(warning);
+    }
     findings.sort_by_key(|finding| finding.level);
     Ok(findings)
+}
+
+async fn check_shared_copy(cx: &Context) -> Result<Option<Finding>, AppError> {
+    let reason = cx.system().feeds().fallback_reason().await?;
+
+    let advice = "syncs use the public sources instead: check work.feeds.from and the job that runs \
+                  'kedgectl db publish'";
+    Ok(reason.map(|reason| Finding::new(Level::Warn, "feeds", reason, advice)))
 }
 
 #[cfg(test)]

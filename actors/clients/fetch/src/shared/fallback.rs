@@ -7,12 +7,16 @@ use crate::outcome::{DriverState, SyncOutcome};
 use crate::sync::SyncError;
 use futures::future::BoxFuture;
 use kedge_artifact::advisory::Scope;
-use kedge_feeds::SOURCES;
+use kedge_artifact::time::Timestamp;
 use kedge_feeds::dataset::{Dataset, Manifest, SegmentFile};
+use kedge_feeds::{SOURCES, Source};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
+
+/// Ecosystems that the OSV schema defines, but for which osv.dev has no archive yet.
+const UNPUBLISHED_ECOSYSTEMS: [&str; 1] = ["conancenter"];
 
 /// A copy that does not keep its consumer waiting, because other sources have the data.
 pub struct WithTimeouts {
@@ -95,11 +99,34 @@ pub fn outdated_feeds(
             Some(_) if is_incomplete => {
                 format!("the {name} feed in the shared copy is incomplete")
             }
-            Some(_) => continue,
+            Some(_) if options.scopes.is_some() => continue,
+            Some(_) => {
+                let oldest = options.now.plus_ms(-age_max_ms);
+                let Some(ecosystem) = outdated_ecosystem(manifest, source, oldest) else {
+                    continue;
+                };
+                format!("the {name} feed in the shared copy has no current data for {ecosystem}")
+            }
         };
         outdated.insert(name, reason);
     }
     outdated
+}
+
+/// Returns an ecosystem of the feed that is absent or stale. A pull keeps a document that the copy
+/// lacks, so only its age reveals that nothing updates it.
+fn outdated_ecosystem(
+    manifest: &Manifest,
+    source: &Source,
+    oldest: Timestamp,
+) -> Option<&'static str> {
+    source.document_names()?.into_iter().find_map(|document| {
+        let ecosystem = source.ecosystem_of(document)?;
+        let is_current =
+            manifest.input(source.name, document).is_some_and(|it| it.fetched >= oldest);
+
+        (!is_current && !UNPUBLISHED_ECOSYSTEMS.contains(&ecosystem)).then_some(ecosystem)
+    })
 }
 
 /// The sync from the public sources that completes a [`pull`](super::pull).
