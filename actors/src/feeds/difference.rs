@@ -104,6 +104,7 @@ mod tests {
             normalizer: 1,
             drivers: drivers.iter().map(driver).collect(),
             missing: Vec::new(),
+            summary: None,
         }
     }
 

@@ -9,6 +9,7 @@ mod directory;
 mod fallback;
 mod index;
 mod oci;
+mod prefetch;
 mod pull;
 mod remote;
 
@@ -16,6 +17,7 @@ pub use directory::Directory;
 pub use fallback::{Fallback, WithTimeouts, outdated_feeds};
 pub use index::Publication;
 pub use oci::Repository;
+pub use prefetch::Prefetched;
 pub use pull::pull;
 pub use remote::RemoteDataset;
 
@@ -44,7 +46,7 @@ impl SharedError {
 }
 
 /// Why a copy has no usable manifest.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub enum ManifestError {
     Unavailable(String),
     Untrusted(String),

@@ -71,14 +71,16 @@ impl Dataset {
         if self.coverage(&scope).is_none() {
             return Ok(None);
         }
+
+        // All lookups run before the first error is returned, so that a remote copy needs one round.
+        let packages = packages.iter().filter(|package| package.kind == registry.kind());
+        let names: BTreeSet<&String> = packages.map(|package| &package.name).collect();
+        let rows: Vec<_> = names.iter().map(|name| self.candidates(&scope, name)).collect();
+
         let mut found = BTreeMap::new();
-        let mut seen = BTreeSet::new();
-        for package in packages.iter().filter(|package| package.kind == registry.kind()) {
-            if !seen.insert(&package.name) {
-                continue;
-            }
-            let row = self.candidates(&scope, &package.name)?.into_iter().next();
-            found.extend(row.map(|row| (package.name.clone(), row.affected.versions)));
+        for (name, rows) in names.into_iter().zip(rows) {
+            let row = rows?.into_iter().next();
+            found.extend(row.map(|row| (name.clone(), row.affected.versions)));
         }
         Ok(Some(found))
     }

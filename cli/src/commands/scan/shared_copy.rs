@@ -86,6 +86,9 @@ async fn read<'a>(
     let mut advisories = Advisories::remote(remote);
     let matches = loop {
         let matches = advisories.find(&query.content.sbom, query.options);
+        // This only records the blocks that the policy reads later, when an error is reported.
+        let _ = super::policy::published(query.policy, &advisories.dataset, query.content);
+
         if !advisories.fetch_missed().await? {
             break matches;
         }

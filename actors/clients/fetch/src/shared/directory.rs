@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! index.json               the signed index
-//! segments/<sha256>.kdb    the segments of this index and of the one before
+//! segments/<sha256>.kdb    the segments and summary of this index and of the one before
 //! ```
 
 use super::{ManifestError, Publication, SharedCopy, SharedError, index};
@@ -113,20 +113,32 @@ fn publish(path: &Path, publication: &Publication) -> io::Result<u64> {
     fs::create_dir_all(&segments)?;
     let before = read_file(&path.join(INDEX), INDEX_BYTES, None).ok();
     let before = before.and_then(|bytes| index::unverified(&bytes));
+
+    let is_intact = |target: &Path, file: &SegmentFile| {
+        digest_of(target).is_ok_and(|(digest, _)| digest == file.digest.hex())
+    };
     let mut written = 0;
     for entry in publication.dataset.entries() {
         let Some(file) = entry.input.segment else { continue };
         let target = segments.join(segment_name(&file));
-        if !digest_of(&target).is_ok_and(|(digest, _)| digest == file.digest.hex()) {
+        if !is_intact(&target, &file) {
             write(&target, &entry.segment.to_bytes().map_err(io::Error::other)?)?;
             written += file.bytes;
         }
     }
+
+    let summary = publication.summary_file;
+    let target = segments.join(segment_name(&summary));
+    if !is_intact(&target, &summary) {
+        write(&target, &publication.summary)?;
+        written += summary.bytes;
+    }
     write(&path.join(INDEX), &publication.index)?;
+
     // A consumer may still be reading the previous index.
     let manifests = before.iter().chain([publication.dataset.manifest()]);
-    let used: BTreeSet<String> =
-        manifests.flat_map(Manifest::segments).map(|file| segment_name(&file)).collect();
+    let files = manifests.flat_map(|it| it.segments().chain(it.summary)).chain([summary]);
+    let used: BTreeSet<String> = files.map(|file| segment_name(&file)).collect();
     for entry in fs::read_dir(&segments)? {
         let name = entry?.file_name().to_string_lossy().into_owned();
         let is_ours = name.strip_suffix(".kdb").is_some_and(|it| it.len() == 64);

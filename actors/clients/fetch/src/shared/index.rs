@@ -1,11 +1,13 @@
 //! The signed index of a published copy: a manifest of segments and an Ed25519 signature over it.
 
 use super::ManifestError;
+use super::remote::is_summarized;
 use crate::bundle::{ExcludedFeed, PublicKey, SigningKey, left_out};
 use crate::sync::{SyncError, segment};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use kedge_feeds::dataset::{Dataset, Manifest};
+use kedge_artifact::digest::Digest;
+use kedge_feeds::dataset::{Dataset, Manifest, SegmentFile, Summary};
 use serde::{Deserialize, Serialize};
 use std::path::Path;
 
@@ -31,6 +33,8 @@ pub struct Publication {
     /// The feeds that may not be redistributed.
     pub left_out: Vec<ExcludedFeed>,
     pub(super) index: Vec<u8>,
+    pub(super) summary: Vec<u8>,
+    pub(super) summary_file: SegmentFile,
 }
 
 impl Publication {
@@ -42,10 +46,18 @@ impl Publication {
         entries.retain(|entry| left_out.iter().all(|feed| feed.name != entry.driver));
         let dataset = Dataset::assemble(entries, source.missing.clone(), source.built)?;
         dataset.verify()?;
-        let manifest = String::from_utf8_lossy(&dataset.manifest().to_json()).into_owned();
+
+        let parts = dataset.parts().iter().filter(|it| is_summarized(&it.driver, &it.document));
+        let summary = Summary::encode(&dataset, parts)?;
+        let digest = Digest::of(&summary);
+        let summary_file =
+            SegmentFile { digest, bytes: summary.len() as u64, id: digest, index_offset: 0 };
+
+        let manifest = Manifest { summary: Some(summary_file), ..dataset.manifest().clone() };
+        let manifest = String::from_utf8_lossy(&manifest.to_json()).into_owned();
         let signature = STANDARD.encode(key.sign_text(&format!("{CONTEXT}{manifest}")));
         let index = serde_json::json!(Index { key_id: key.public().id(), signature, manifest });
-        Ok(Self { dataset, left_out, index: index.to_string().into_bytes() })
+        Ok(Self { dataset, left_out, index: index.to_string().into_bytes(), summary, summary_file })
     }
 }
 

@@ -16,6 +16,7 @@ use std::ops::Range;
 const MANIFEST_TYPE: &str = "application/vnd.oci.image.manifest.v1+json";
 const INDEX_TYPE: &str = "application/vnd.kedge.feeds.index.v1+json";
 const SEGMENT_TYPE: &str = "application/vnd.kedge.feeds.segment.v3";
+const SUMMARY_TYPE: &str = "application/vnd.kedge.feeds.summary.v1";
 
 #[derive(Deserialize)]
 struct Artifact {
@@ -62,6 +63,14 @@ impl Repository {
                     uploaded += file.bytes;
                 }
             }
+
+            let SegmentFile { digest, bytes, .. } = publication.summary_file;
+            layers.push(json!({"mediaType": SUMMARY_TYPE, "digest": digest, "size": bytes}));
+            if !client.has_blob(endpoint, repository, digest).await? {
+                client.push_blob(endpoint, repository, publication.summary.clone()).await?;
+                uploaded += bytes;
+            }
+
             let index = &publication.index;
             client.push_blob(endpoint, repository, index.clone()).await?;
             let config =

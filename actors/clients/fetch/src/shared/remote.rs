@@ -1,4 +1,4 @@
-//! Reads a remote generation by downloading only its indexes and the needed blocks into memory.
+//! Reads a remote generation by downloading its summary and the needed indexes and blocks into memory.
 //!
 //! Matching does no network I/O. A read of a missing block fails and is recorded. The caller
 //! fetches the recorded blocks together and matches again, until nothing is missing.
@@ -10,13 +10,17 @@ use kedge_artifact::advisory::Scope;
 use kedge_artifact::digest::Digest;
 use kedge_feeds::Source;
 use kedge_feeds::dataset::{
-    Dataset, Entry, InputManifest, Manifest, MissingInput, ReadAt, Segment, SegmentFile, header,
+    Dataset, DeferredEntry, Entry, InputManifest, Manifest, MissingInput, Part, ReadAt, Segment,
+    SegmentFile, Summary, header,
 };
 use parking_lot::Mutex;
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::ops::Range;
 use std::sync::Arc;
+
+const NO_SEGMENT: &str = "the manifest has a document without a segment";
 
 /// The known bytes of a segment.
 #[derive(Default)]
@@ -71,39 +75,101 @@ struct Run<'a> {
     blocks: Vec<(Range<u64>, Digest)>,
 }
 
+/// Returns true if a document can affect the result of any scan, unlike that of a distribution.
+pub(super) fn is_common(driver: &str, document: &str) -> bool {
+    Source::named(driver).is_some_and(Source::is_table) || is_summarized(driver, document)
+}
+
+/// Returns true for the common documents that have advisories.
+pub(super) fn is_summarized(driver: &str, document: &str) -> bool {
+    Source::named(driver).is_some_and(|source| {
+        source.name == "ghsa"
+            || source.ecosystems().next().is_some()
+            || source.is_used_for(document, &Scope::Cpe)
+    })
+}
+
+fn is_needed(driver: &str, document: &str, scopes: &BTreeSet<Scope>) -> bool {
+    let is_used = |source: &Source| scopes.iter().any(|it| source.is_used_for(document, it));
+    is_common(driver, document) || Source::named(driver).is_some_and(is_used)
+}
+
+/// Returns the bytes with which a segment is opened.
+pub(super) const fn index_range(file: &SegmentFile) -> Range<u64> {
+    let start = if file.bytes <= REMOTE_WHOLE_BYTES { 0 } else { file.index_offset };
+    start..file.bytes
+}
+
+type OpenFile = (SparseFile, Arc<Segment>);
+
 /// The part of a shared copy that some scopes need.
 pub struct RemoteDataset<'a> {
     copy: &'a dyn SharedCopy,
     dataset: Arc<Dataset>,
-    files: Vec<(SparseFile, Arc<Segment>)>,
+    /// A node has no summary, and neither has a copy from an earlier release.
+    summary: Option<Arc<Summary>>,
+    summary_bytes: u64,
+    deferred: Vec<Arc<DeferredEntry>>,
+    files: Mutex<Vec<OpenFile>>,
 }
 
 impl<'a> RemoteDataset<'a> {
-    /// Downloads the indexes of every segment that can affect a result in `scopes`: all segments
-    /// except those of other distributions. Fails if the copy cannot be read.
+    /// Opens every document that can affect a result in `scopes`: all except those of other
+    /// distributions. The indexes of a summarized segment are downloaded only if it has rows in
+    /// `scopes`, or later if a lookup needs them. Fails if the copy cannot be read.
     pub async fn open(
         copy: &'a dyn SharedCopy,
         manifest: &Manifest,
         scopes: &BTreeSet<Scope>,
     ) -> Result<Self, SharedError> {
-        let is_needed = |(driver, input): &(&str, &InputManifest)| {
-            Source::named(driver).is_some_and(|source| {
-                let mut scopes = scopes.iter().chain([&Scope::Cpe]);
-                source.is_table()
-                    || source.name == "ghsa"
-                    || source.ecosystems().next().is_some()
-                    || scopes.any(|scope| source.is_used_for(&input.document, scope))
-            })
+        let summary = read_summary(copy, manifest).await.map_err(|cause| failed(copy, cause))?;
+        let part =
+            |driver: &str, input: &InputManifest| summary.as_ref()?.part(driver, &input.document);
+        let has_rows = |part: &Part| part.scopes.iter().any(|it| scopes.contains(&it.scope));
+
+        let needed: Vec<_> = manifest
+            .inputs()
+            .filter(|(driver, it)| is_needed(driver, &it.document, scopes))
+            .collect();
+        let inputs =
+            needed.iter().filter(|(driver, input)| part(driver, input).is_none_or(has_rows));
+        let files = open_all(copy, inputs.map(|(_, input)| *input).collect()).await?;
+
+        let mut entries = Vec::new();
+        let mut deferred = Vec::new();
+        for (driver, input) in needed {
+            if let Some(part) = part(driver, input) {
+                deferred.push(Arc::new(DeferredEntry::new(input.clone(), part.clone())));
+            } else {
+                let segment = segment_of(&files, input).ok_or_else(|| failed(copy, NO_SEGMENT))?;
+                entries.push(Entry { driver: driver.into(), input: input.clone(), segment });
+            }
+        }
+
+        let missing = manifest.missing.clone();
+        let dataset =
+            Dataset::with_summary(entries, &deferred, summary.clone(), missing, manifest.built);
+        let remote = Self {
+            copy,
+            dataset: Arc::new(dataset.map_err(|error| failed(copy, error))?),
+            summary,
+            summary_bytes: manifest.summary.map_or(0, |file| file.bytes),
+            deferred,
+            files: Mutex::default(),
         };
-        let needed = manifest.inputs().filter(is_needed);
-        let opening: Vec<_> = needed.map(|(driver, input)| open(copy, driver, input)).collect();
-        let opened = futures::stream::iter(opening).buffer_unordered(PARALLEL_RANGES).try_collect();
-        let opened: Vec<(Entry, SparseFile)> = opened.await.map_err(|cause| failed(copy, cause))?;
-        let files = opened.iter().map(|(entry, file)| (file.clone(), Arc::clone(&entry.segment)));
-        let files = files.collect();
-        let entries = opened.into_iter().map(|(entry, _)| entry).collect();
-        let dataset = Dataset::assemble(entries, manifest.missing.clone(), manifest.built);
-        Ok(Self { copy, dataset: Arc::new(dataset.map_err(|error| failed(copy, error))?), files })
+        remote.register(files)?;
+        Ok(remote)
+    }
+
+    /// Makes newly opened segments available to lookups.
+    fn register(&self, files: Vec<OpenFile>) -> Result<(), SharedError> {
+        for entry in &self.deferred {
+            let Some(segment) = segment_of(&files, &entry.input) else { continue };
+            entry.supply(segment).map_err(|error| failed(self.copy, error))?;
+        }
+
+        self.files.lock().extend(files);
+        Ok(())
     }
 
     /// Adds feeds that the copy does not have. Those in `pending` could not be fetched.
@@ -121,8 +187,10 @@ impl<'a> RemoteDataset<'a> {
             pending.map(|feed| MissingInput { driver: feed.into(), document: String::new() }),
         );
 
-        let dataset = Dataset::assemble(
+        let dataset = Dataset::with_summary(
             self.dataset.entries().chain(added).collect(),
+            &self.deferred,
+            self.summary.clone(),
             missing,
             manifest.built,
         );
@@ -141,14 +209,25 @@ impl<'a> RemoteDataset<'a> {
     pub fn downloaded_bytes(&self) -> u64 {
         let bytes =
             |file: &SparseFile| file.pieces.lock().known.values().map(Vec::len).sum::<usize>();
-        self.files.iter().map(|(file, _)| bytes(file) as u64).sum()
+        self.summary_bytes
+            + self.files.lock().iter().map(|(file, _)| bytes(file) as u64).sum::<u64>()
     }
 
-    /// Downloads and verifies the blocks that lookups missed since the last call. Returns false if
-    /// there were none.
+    /// Downloads and verifies the indexes and blocks that lookups missed since the last call.
+    /// Returns false if there were none.
     pub async fn fetch_missed(&self) -> Result<bool, SharedError> {
+        let missed = self.deferred.iter().filter(|entry| entry.is_missed());
+        let files = open_all(self.copy, missed.map(|entry| &entry.input).collect()).await?;
+        let has_opened = !files.is_empty();
+        self.register(files)?;
+
+        Ok(self.fetch_blocks().await? || has_opened)
+    }
+
+    async fn fetch_blocks(&self) -> Result<bool, SharedError> {
+        let files = self.files.lock().clone();
         let mut runs: Vec<Run<'_>> = Vec::new();
-        for (sparse, segment) in &self.files {
+        for (sparse, segment) in &files {
             let missed = std::mem::take(&mut sparse.pieces.lock().missed);
             let first_run = runs.len();
             for offset in missed {
@@ -193,23 +272,48 @@ impl<'a> RemoteDataset<'a> {
     }
 }
 
-async fn open(
+async fn read_summary(
     copy: &dyn SharedCopy,
-    driver: &str,
-    input: &InputManifest,
-) -> Result<(Entry, SparseFile), String> {
-    let file = input.segment.ok_or("the manifest has a document without a segment")?;
-    let known = match file.bytes <= REMOTE_WHOLE_BYTES {
-        true => [(0, download(copy, file).await?)].into(),
-        false => {
-            let indexes = read(copy, file, file.index_offset..file.bytes).await?;
-            [(0, header().to_vec()), (file.index_offset, indexes)].into()
-        }
+    manifest: &Manifest,
+) -> Result<Option<Arc<Summary>>, String> {
+    let Some(file) = manifest.summary else { return Ok(None) };
+
+    let summary = Summary::decode(&download(copy, file).await?);
+    Ok(Some(Arc::new(summary.map_err(|error| error.to_string())?)))
+}
+
+fn segment_of(files: &[OpenFile], input: &InputManifest) -> Option<Arc<Segment>> {
+    let (_, segment) = files.iter().find(|(sparse, _)| Some(sparse.file) == input.segment)?;
+    Some(Arc::clone(segment))
+}
+
+async fn open_all(
+    copy: &dyn SharedCopy,
+    mut inputs: Vec<&InputManifest>,
+) -> Result<Vec<OpenFile>, SharedError> {
+    // The large indexes keep the link busy while the small ones wait for their round trips.
+    inputs.sort_by_key(|input| {
+        Reverse(input.segment.map(|it| it.bytes.saturating_sub(it.index_offset)))
+    });
+
+    let opening: Vec<_> = inputs.into_iter().map(|input| open(copy, input)).collect();
+    let opened = futures::stream::iter(opening).buffer_unordered(PARALLEL_RANGES);
+    opened.try_collect().await.map_err(|cause| failed(copy, cause))
+}
+
+async fn open(copy: &dyn SharedCopy, input: &InputManifest) -> Result<OpenFile, String> {
+    let file = input.segment.ok_or(NO_SEGMENT)?;
+    let range = index_range(&file);
+    let known = if range.start == 0 {
+        [(0, download(copy, file).await?)].into()
+    } else {
+        [(0, header().to_vec()), (range.start, read(copy, file, range).await?)].into()
     };
+
     let sparse =
         SparseFile { file, pieces: Arc::new(Mutex::new(Pieces { known, ..Pieces::default() })) };
     let segment = Segment::open(Box::new(sparse.clone())).ok();
     let segment = segment.filter(|segment| segment.describe(file.digest, file.bytes) == file);
     let segment = Arc::new(segment.ok_or_else(|| mismatch(&file))?);
-    Ok((Entry { driver: driver.into(), input: input.clone(), segment }, sparse))
+    Ok((sparse, segment))
 }

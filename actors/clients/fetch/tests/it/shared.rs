@@ -4,10 +4,22 @@ use crate::server::Server;
 use crate::support::{PYPI, TestDir, ecosystem, opened, osv_zip, reason, run, state};
 use kedge_artifact::advisory::AdvisorySource;
 use kedge_artifact::digest::Digest;
+use kedge_feeds::Source;
+use kedge_feeds::dataset::{Dataset, Manifest};
 use kedge_fetch::bundle::SigningKey;
-use kedge_fetch::shared::{Directory, Fallback, Publication, RemoteDataset, pull};
+use kedge_fetch::shared::{
+    Directory, Fallback, Prefetched, Publication, RemoteDataset, manifest, pull,
+};
 use kedge_fetch::{DriverState, SyncOutcome, segment_name};
+use serde_json::{Value, json};
+use std::collections::BTreeSet;
 use std::io::Write;
+
+const CVE: &str = "CVE-2030-0100";
+
+fn affected(ecosystem: &str, package: &str) -> Value {
+    json!([{"package": {"ecosystem": ecosystem, "name": package}, "versions": ["1"]}])
+}
 
 struct PublishedCopy {
     place: TestDir,
@@ -49,6 +61,53 @@ impl PublishedCopy {
 
         let sync = |options, previous| async move { kedge_fetch::sync(&options, previous).await };
         Fallback::after(pulled, &options)?.run(&options, None, sync).await
+    }
+
+    /// Gives the mirror an archive for each ecosystem that osv.dev publishes.
+    fn add_ecosystems(&self) {
+        let osv = Source::named("osv").unwrap();
+        for document in osv.document_names().unwrap() {
+            if osv.ecosystem_of(document).is_some_and(|name| name != "conancenter") {
+                self.put_osv(
+                    document,
+                    &[json!({"id": "TEST-1", "affected": affected("PyPI", "a")})],
+                );
+            }
+        }
+    }
+
+    fn put_osv(&self, document: &str, records: &[Value]) {
+        let mut archive = zip::ZipWriter::new(std::io::Cursor::new(Vec::new()));
+        for record in records {
+            let name = format!("{}.json", record["id"].as_str().unwrap());
+            archive.start_file(name, zip::write::SimpleFileOptions::default()).unwrap();
+            write!(archive, "{record}").unwrap();
+        }
+
+        let path = PYPI.replace("PyPI/all.zip", document);
+        self.place.put(&path, &archive.finish().unwrap().into_inner());
+    }
+
+    /// Publishes records of three ecosystems for [`CVE`].
+    async fn publish_aliases(&self) -> SyncOutcome {
+        for (ecosystem, package, impact) in
+            [("PyPI", "a", "H"), ("npm", "b", "L"), ("Maven", "org.example:core", "N")]
+        {
+            let vector = format!("CVSS:3.1/AV:N/AC:L/PR:N/UI:N/S:U/C:{impact}/I:L/A:N");
+            let active = json!({
+                "id": format!("TEST-{impact}"),
+                "aliases": [CVE],
+                "details": ecosystem,
+                "severity": [{"type": "CVSS_V3", "score": vector}],
+                "affected": affected(ecosystem, package),
+            });
+
+            let mut withdrawn = active.clone();
+            withdrawn["id"] = json!("CVE-2030-0101");
+            withdrawn["withdrawn"] = json!("2030-01-01T00:00:00Z");
+            self.put_osv(&format!("{ecosystem}/all.zip"), &[active, withdrawn]);
+        }
+        self.publish(1000).await
     }
 
     /// Changes every block of PyPI's published segment.
@@ -118,7 +177,7 @@ async fn a_scan_reads_only_the_blocks_that_it_needs() {
     }
     published.place.put(PYPI, &archive.finish().unwrap().into_inner());
     let (local, copy, pypi) = (published.publish(1000).await, published.copy(), ecosystem("pypi"));
-    let manifest = kedge_fetch::shared::manifest(&copy).await.unwrap();
+    let manifest = manifest(&copy).await.unwrap();
     let remote = RemoteDataset::open(&copy, &manifest, &[pypi.clone()].into()).await.unwrap();
     assert!(remote.dataset().candidates(&pypi, "package-7").is_err());
     assert!(remote.fetch_missed().await.unwrap());
@@ -153,6 +212,7 @@ async fn a_document_that_the_publisher_lacks_keeps_its_data() {
 async fn only_the_feeds_that_a_copy_cannot_deliver_fall_back() {
     const WEEK_MS: i64 = 7 * 86_400_000;
     let published = PublishedCopy::new().await;
+    published.add_ecosystems();
     let fetched = async |now| {
         let outcome = published.pull_with_fallback(now).await.unwrap();
         [ecosystem("pypi"), crate::support::distro("debian", "12")]
@@ -178,4 +238,110 @@ async fn an_untrusted_copy_never_falls_back() {
     let error = published.pull_with_fallback(2000).await.unwrap_err();
 
     assert!(error.to_string().contains("not trusted"), "{error}");
+}
+
+#[tokio::test]
+async fn a_copy_that_lacks_an_ecosystem_falls_back() {
+    let published = PublishedCopy::new().await;
+    published.publish(1000).await;
+    published.add_ecosystems();
+
+    let outcome = published.pull_with_fallback(2000).await.unwrap();
+
+    assert_eq!(opened(&outcome).coverage(&ecosystem("hex")).unwrap().0, 2000);
+}
+
+#[tokio::test]
+async fn ratings_come_from_the_summary_in_their_original_order() {
+    let published = PublishedCopy::new().await;
+    let local = published.publish_aliases().await;
+    let copy = published.copy();
+    let scopes = [crate::support::distro("debian", "12")].into();
+    let remote =
+        RemoteDataset::open(&copy, &manifest(&copy).await.unwrap(), &scopes).await.unwrap();
+
+    let facts = |dataset: &Dataset, id| {
+        Vec::from_iter(dataset.by_id(id).unwrap().into_iter().map(|record| {
+            let scopes = BTreeSet::from_iter(record.affected.into_iter().map(|row| row.scope));
+            let it = record.vulnerability;
+            (it.id, it.driver, it.status, it.withdrawn, it.severities, scopes)
+        }))
+    };
+
+    assert!(facts(remote.dataset(), CVE).len() >= 6);
+    for id in [CVE, "cve-2030-0101", "CVE-2030-0199", "CVE-1999-1"] {
+        assert_eq!(facts(remote.dataset(), id), facts(opened(&local), id), "{id}");
+    }
+    assert!(!remote.fetch_missed().await.unwrap());
+}
+
+#[tokio::test]
+async fn a_summarized_segment_is_downloaded_when_a_lookup_needs_it() {
+    let published = PublishedCopy::new().await;
+    let local = published.publish_aliases().await;
+    let copy = published.copy();
+    let remote =
+        RemoteDataset::open(&copy, &manifest(&copy).await.unwrap(), &[].into()).await.unwrap();
+    let dataset = remote.dataset();
+    let maven = ecosystem("maven");
+    published.server.seen();
+
+    assert_eq!(dataset.rows(&maven, "unknown").unwrap().len(), 0);
+    assert!(dataset.rows(&maven, "core").is_err());
+    assert!(remote.fetch_missed().await.unwrap());
+    assert_eq!(published.server.seen().0.len(), 1);
+
+    let rows = dataset.rows(&maven, "core").unwrap();
+    assert_eq!(rows, opened(&local).rows(&maven, "core").unwrap());
+    assert_eq!(dataset.described(&rows[0].vulnerability).unwrap().details, "Maven");
+
+    // An ID that the summary omits needs all segments, in one round.
+    assert!(dataset.by_id("TEST-L").is_err());
+    assert!(remote.fetch_missed().await.unwrap());
+    assert_eq!(dataset.by_id("TEST-L").unwrap(), opened(&local).by_id("TEST-L").unwrap());
+}
+
+#[tokio::test]
+async fn a_copy_without_a_summary_has_the_same_generation() {
+    let published = PublishedCopy::new().await;
+    published.publish_aliases().await;
+    let copy = published.copy();
+    let current = manifest(&copy).await.unwrap();
+    let earlier = Manifest { summary: None, ..current.clone() };
+
+    let current = RemoteDataset::open(&copy, &current, &[].into()).await.unwrap();
+    let earlier = RemoteDataset::open(&copy, &earlier, &[].into()).await.unwrap();
+
+    assert_eq!(earlier.dataset().manifest(), current.dataset().manifest());
+    assert_eq!(earlier.dataset().parts(), current.dataset().parts());
+    assert_eq!(earlier.dataset().by_id("TEST-L").unwrap().len(), 1);
+}
+
+#[tokio::test]
+async fn prefetched_files_are_not_requested_again() {
+    let published = PublishedCopy::new().await;
+    published.publish(1000).await;
+    let copy = Prefetched::new(Box::new(published.copy()));
+    copy.prefetch().await;
+    published.server.seen();
+
+    RemoteDataset::open(&copy, &manifest(&copy).await.unwrap(), &[].into()).await.unwrap();
+
+    assert_eq!(published.server.seen().0.len(), 0);
+}
+
+#[tokio::test]
+async fn a_changed_summary_is_rejected_after_a_prefetch() {
+    let published = PublishedCopy::new().await;
+    published.publish(1000).await;
+    let copy = Prefetched::new(Box::new(published.copy()));
+    let manifest = manifest(&copy).await.unwrap();
+
+    let file = manifest.summary.unwrap();
+    let path = published.place.path("shared/segments").join(segment_name(&file));
+    std::fs::write(path, vec![0; file.bytes as usize]).unwrap();
+    copy.prefetch().await;
+
+    let error = RemoteDataset::open(&copy, &manifest, &[].into()).await.err().unwrap();
+    assert!(error.cause.contains("does not match"), "{error}");
 }

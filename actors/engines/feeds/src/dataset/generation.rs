@@ -5,12 +5,13 @@
 
 use super::block::{self, BlockEntry, Half};
 use super::cache::{BlockCache, HalfKey, RowCache};
+use super::deferred::{DeferredEntry, Member};
 use super::index::Place;
 use super::manifest::{InputManifest, Manifest, MissingInput};
 use super::scores::Scores;
 use super::segment::{DatasetError, Segment};
 use super::short_names::ShortNames;
-use super::{Part, ReadAt, damaged};
+use super::{Part, ReadAt, Summary, damaged};
 use crate::trusted_root::VerifiedRoot;
 use kedge_artifact::advisory::{AdvisorySource, EndOfLife, Kev, Scope};
 use kedge_artifact::time::Timestamp;
@@ -29,7 +30,7 @@ pub struct Entry {
 
 /// A segment and the number of its first block in the generation.
 struct PlacedSegment {
-    segment: Arc<Segment>,
+    member: Member,
     first_block: u32,
 }
 
@@ -43,6 +44,7 @@ pub struct Dataset {
     /// Indexes of the segments with the EPSS, KEV and end-of-life tables.
     tables: [Option<usize>; 3],
     coverage: BTreeMap<Scope, Timestamp>,
+    pub(super) summary: Option<Arc<Summary>>,
     pub(super) short_names: OnceLock<ShortNames>,
     pub(crate) root: OnceLock<VerifiedRoot>,
     pub(super) rows: RowCache,
@@ -64,7 +66,7 @@ impl Dataset {
         if segment.manifest.segments().next().is_some() {
             return Err(damaged("the manifest of a single-file dataset lists segments"));
         }
-        Self::new(segment.manifest.clone(), vec![segment])
+        Self::new(segment.manifest.clone(), vec![Member::Open(segment)])
     }
 
     /// Opens a generation from its manifest and the segments of [`Manifest::segments`], in that
@@ -73,36 +75,58 @@ impl Dataset {
         manifest: Manifest,
         segments: Vec<Arc<Segment>>,
     ) -> Result<Self, DatasetError> {
-        let fits = |((driver, input), segment): ((&str, &InputManifest), &Arc<Segment>)| {
-            segment.part().is_some_and(|it| it.driver == driver && it.document == input.document)
+        Self::of_members(manifest, segments.into_iter().map(Member::Open).collect())
+    }
+
+    fn of_members(manifest: Manifest, members: Vec<Member>) -> Result<Self, DatasetError> {
+        let fits = |((driver, input), member): ((&str, &InputManifest), &Member)| {
+            let [part] = member.parts() else { return false };
+            part.driver == driver && part.document == input.document
         };
-        if manifest.inputs().count() != segments.len()
-            || !manifest.inputs().zip(&segments).all(fits)
+        if manifest.inputs().count() != members.len() || !manifest.inputs().zip(&members).all(fits)
         {
             return Err(damaged("a segment does not match the manifest"));
         }
-        Self::new(manifest, segments)
+        Self::new(manifest, members)
     }
 
     /// Creates a generation from segments. Its ID does not depend on their order or on any
     /// timestamp. Fails if a segment does not match its document.
     pub fn assemble(
-        mut entries: Vec<Entry>,
+        entries: Vec<Entry>,
         missing: Vec<MissingInput>,
         built: Timestamp,
     ) -> Result<Self, DatasetError> {
-        entries.sort_by_cached_key(|entry| super::manifest::order(&entry.driver, &entry.input));
-        let segments = entries.iter().map(|entry| Arc::clone(&entry.segment)).collect();
-        let inputs = entries.into_iter().map(|entry| (entry.driver, entry.input));
-        Self::of_segments(Manifest::of_segments(inputs, missing, built), segments)
+        Self::with_summary(entries, &[], None, missing, built)
     }
 
-    fn new(manifest: Manifest, open: Vec<Arc<Segment>>) -> Result<Self, DatasetError> {
+    /// Like [`Dataset::assemble`], with further documents that `summary` stands in for. The result
+    /// is only for matching: [`AdvisorySource::by_id`] returns their CVE records in abridged form.
+    pub fn with_summary(
+        entries: Vec<Entry>,
+        deferred: &[Arc<DeferredEntry>],
+        summary: Option<Arc<Summary>>,
+        missing: Vec<MissingInput>,
+        built: Timestamp,
+    ) -> Result<Self, DatasetError> {
+        let open = entries.into_iter().map(|it| ((it.driver, it.input), Member::Open(it.segment)));
+        let deferred = deferred.iter().map(|it| {
+            ((it.part.driver.clone(), it.input.clone()), Member::Deferred(Arc::clone(it)))
+        });
+        let mut documents: Vec<_> = open.chain(deferred).collect();
+        documents.sort_by_cached_key(|((driver, input), _)| super::manifest::order(driver, input));
+
+        let (inputs, members): (Vec<_>, Vec<_>) = documents.into_iter().unzip();
+        let manifest = Manifest::of_segments(inputs.into_iter(), missing, built);
+        Ok(Self { summary, ..Self::of_members(manifest, members)? })
+    }
+
+    fn new(manifest: Manifest, members: Vec<Member>) -> Result<Self, DatasetError> {
         let (mut segments, mut parts) = (Vec::new(), Vec::new());
         let mut by_scope: HashMap<Scope, Vec<usize>> = HashMap::new();
         let mut first_block: u32 = 0;
-        for (index, segment) in open.iter().enumerate() {
-            for part in &segment.parts {
+        for (index, member) in members.into_iter().enumerate() {
+            for part in member.parts() {
                 for count in &part.scopes {
                     let indexes = by_scope.entry(count.scope.clone()).or_default();
                     indexes.extend((indexes.last() != Some(&index)).then_some(index));
@@ -114,11 +138,13 @@ impl Dataset {
                 }
                 parts.push(part);
             }
-            segments.push(PlacedSegment { segment: Arc::clone(segment), first_block });
-            let next = first_block.checked_add(segment.block_count());
+            let next = first_block.checked_add(member.block_count());
+            segments.push(PlacedSegment { member, first_block });
             first_block = next.ok_or_else(|| damaged("too many blocks"))?;
         }
-        let table = |has: fn(&Segment) -> bool| open.iter().position(|segment| has(segment));
+        let table = |has: fn(&Segment) -> bool| {
+            segments.iter().position(|placed| placed.member.available().is_some_and(|it| has(it)))
+        };
         Ok(Self {
             tables: [
                 table(|segment| segment.scores.len() > 0),
@@ -126,6 +152,7 @@ impl Dataset {
                 table(|segment| !segment.ends.is_empty()),
             ],
             coverage: coverage(&parts, &manifest),
+            summary: None,
             short_names: OnceLock::new(),
             root: OnceLock::new(),
             rows: RowCache::default(),
@@ -147,15 +174,15 @@ impl Dataset {
     #[must_use]
     pub fn file(&self) -> Option<&dyn ReadAt> {
         let first = self.segments.first().filter(|_| !self.manifest.has_segments())?;
-        Some(&*first.segment.reader)
+        Some(&*first.member.available()?.reader)
     }
 
-    /// Returns the documents with their segments. A generation that is a single file has none.
+    /// Returns the documents with their segments, except deferred ones. A single file has none.
     pub fn entries(&self) -> impl Iterator<Item = Entry> {
-        let pairs = self.manifest.inputs().zip(&self.segments);
-        pairs.filter(|((_, input), _)| input.segment.is_some()).map(|((driver, input), placed)| {
-            let segment = Arc::clone(&placed.segment);
-            Entry { driver: driver.to_owned(), input: input.clone(), segment }
+        self.manifest.inputs().zip(&self.segments).filter_map(|((driver, input), placed)| {
+            let Member::Open(segment) = &placed.member else { return None };
+            let segment = input.segment.map(|_| Arc::clone(segment))?;
+            Some(Entry { driver: driver.to_owned(), input: input.clone(), segment })
         })
     }
 
@@ -172,14 +199,14 @@ impl Dataset {
 
     /// Verifies every byte of every segment.
     pub fn verify(&self) -> Result<(), DatasetError> {
-        self.segments.iter().try_for_each(|placed| placed.segment.verify())
+        self.segments.iter().try_for_each(|placed| placed.member.require()?.verify())
     }
 
     /// Returns the segment of a block, and the block's number in it.
     fn locate(&self, number: u32) -> Result<(&Segment, u32), DatasetError> {
         let after = self.segments.partition_point(|placed| placed.first_block <= number);
         let placed = self.segments[..after].last().ok_or_else(|| damaged("block not found"))?;
-        Ok((&placed.segment, number - placed.first_block))
+        Ok((placed.member.require()?, number - placed.first_block))
     }
 
     /// See [`ReadAt::will_read`].
@@ -233,7 +260,8 @@ impl Dataset {
 
     /// Returns false if no row has the package key. Does no I/O.
     pub(super) fn may_have_package(&self, scope: &Scope, key: u64) -> bool {
-        self.of_scope(scope).any(|placed| placed.segment.packages.may_have(key))
+        self.of_scope(scope)
+            .any(|placed| placed.member.available().is_none_or(|it| it.packages.may_have(key)))
     }
 
     /// Returns the sorted locations of the rows with a package key.
@@ -245,22 +273,18 @@ impl Dataset {
         places(self.of_scope(scope), |segment| segment.packages.places(&*segment.reader, key))
     }
 
-    /// Returns the sorted locations of the records with an ID key.
-    pub(super) fn id_places(&self, key: u64) -> Result<Vec<Place>, DatasetError> {
-        places(self.segments.iter(), |segment| segment.ids.places(&*segment.reader, key))
-    }
-
-    /// Like [`Dataset::id_places`], for the records of one feed.
-    pub(super) fn id_places_in(&self, driver: &str, key: u64) -> Result<Vec<Place>, DatasetError> {
-        let has =
-            |placed: &&PlacedSegment| placed.segment.parts.iter().any(|part| part.driver == driver);
-        places(self.segments.iter().filter(has), |segment| {
-            segment.ids.places(&*segment.reader, key)
-        })
+    /// Returns the sorted locations of the records with an ID key, in the selected segments.
+    pub(super) fn id_places(
+        &self,
+        key: u64,
+        is_selected: impl Fn(&Member) -> bool,
+    ) -> Result<Vec<Place>, DatasetError> {
+        let segments = self.segments.iter().filter(|placed| is_selected(&placed.member));
+        places(segments, |segment| segment.ids.places(&*segment.reader, key))
     }
 
     fn table(&self, index: usize) -> Option<&Segment> {
-        Some(&self.segments[self.tables[index]?].segment)
+        Some(self.segments[self.tables[index]?].member.available()?)
     }
 
     pub(super) fn scores(&self) -> &Scores {
@@ -303,11 +327,15 @@ impl Dataset {
 }
 
 fn places<'a>(
-    segments: impl Iterator<Item = &'a PlacedSegment>,
+    mut segments: impl Iterator<Item = &'a PlacedSegment>,
     find: impl Fn(&Segment) -> Result<Vec<Place>, DatasetError>,
 ) -> Result<Vec<Place>, DatasetError> {
     let mut all = Vec::new();
-    for PlacedSegment { segment, first_block } in segments {
+    while let Some(PlacedSegment { member, first_block }) = segments.next() {
+        // The remaining segments are needed too, and can be downloaded at the same time.
+        let require_rest = |_: &_| segments.by_ref().for_each(|it| _ = it.member.require());
+        let segment = member.require().inspect_err(require_rest)?;
+
         for place in find(segment)? {
             if place.block >= segment.block_count() {
                 return Err(damaged("block number is out of range"));

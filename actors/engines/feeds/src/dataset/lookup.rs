@@ -3,12 +3,12 @@
 use super::index::{IdKind, Place};
 use super::joined::every_release;
 use super::record::{Head, Pieces, Texts, decode, nth};
-use super::{Dataset, DatasetError, Part, id_key, package_key};
+use super::{Dataset, DatasetError, Part, id_key, package_key, summary};
 use crate::source::{SOURCES, Source};
 use crate::{names, nvd, text};
 use kedge_artifact::advisory::{
-    Advisory, AdvisorySource, Affected, Candidate, EndOfLife, Epss, Kev, Scope, SourceError,
-    Vulnerability,
+    Advisory, AdvisorySource, Affected, Candidate, EndOfLife, Epss, Kev, Scope, Severity,
+    SourceError, Vulnerability,
 };
 use kedge_artifact::enrichment::Enrichment;
 use kedge_artifact::time::Timestamp;
@@ -22,17 +22,20 @@ impl Dataset {
     fn each_record(&self, places: &[Place], visit: &mut Visit<'_>) -> Result<(), DatasetError> {
         let by_block = places.chunk_by(|a, b| a.block == b.block);
         self.will_read(by_block.clone().skip(1).map(|places| places[0].block));
+
+        // A visit may miss a remote block. The other visits still run, so that one round fetches all.
+        let mut result = Ok(());
         for in_block in by_block {
             let heads = self.half((in_block[0].block, false))?;
             let mut pieces = Pieces(&heads);
             let mut next = 0;
             for in_record in in_block.chunk_by(|a, b| a.slot == b.slot) {
                 let slot = usize::from(in_record[0].slot);
-                visit(in_record, Head::read(nth(&mut pieces, slot - next)?)?)?;
+                result = result.and(visit(in_record, Head::read(nth(&mut pieces, slot - next)?)?));
                 next = slot + 1;
             }
         }
-        Ok(())
+        result
     }
 
     /// Returns all records of a block.
@@ -53,7 +56,7 @@ impl Dataset {
         part: &Part,
         visit: &mut dyn FnMut(Advisory),
     ) -> Result<(), DatasetError> {
-        for number in part.first_block..part.first_block.saturating_add(part.blocks) {
+        for number in part.block_numbers() {
             self.advisories(number)?.into_iter().for_each(&mut *visit);
         }
         Ok(())
@@ -110,7 +113,7 @@ impl Dataset {
     fn is_replaced(&self, record: &Vulnerability) -> Result<bool, DatasetError> {
         let replacing = SOURCES.iter().find(|source| source.replaces() == Some(&record.driver));
         let Some(Source { name, .. }) = replacing else { return Ok(false) };
-        let mut places = self.id_places_in(name, id_key(&record.id))?;
+        let mut places = self.id_places(id_key(&record.id), |member| member.has_feed(name))?;
         places.retain(|place| place.row == IdKind::Own.number());
         let mut is_replaced = false;
         self.each_record(&places, &mut |_, head| {
@@ -155,7 +158,10 @@ impl Dataset {
 
     /// Returns the records whose ID, alias or (if `upstream` is set) upstream ID is `id`.
     pub(super) fn records(&self, id: &str, upstream: bool) -> Result<Vec<Advisory>, DatasetError> {
-        let mut places = self.id_places(id_key(id))?;
+        let summary = self.summary.as_deref().filter(|_| !upstream);
+        let summary = summary.and_then(|it| Some((it, summary::key(id)?)));
+
+        let mut places = self.id_places(id_key(id), |it| summary.is_none() || !it.is_deferred())?;
         places.retain(|place| upstream || place.row != IdKind::Upstream.number());
         let mut records = Vec::new();
         self.each_record(&places, &mut |places, head| {
@@ -167,31 +173,55 @@ impl Dataset {
                 || (upstream && vulnerability.upstream.iter().any(same));
             if named {
                 self.texts(places[0])?.put(&mut vulnerability);
-                let cve = vulnerability.upstream.iter().find(|cve| same(cve));
-                vulnerability.severities = vulnerability.ratings(cve.map(String::as_str));
-                records.push(Advisory { vulnerability, affected: head.affected()? });
+                vulnerability.severities = ratings_for(&vulnerability, id);
+                let record = Advisory { vulnerability, affected: head.affected()? };
+                records.push((places[0].block, record));
             }
             Ok(())
         })?;
-        Ok(records)
+
+        if let Some((summary, key)) = summary {
+            for (part, record) in summary.records(&key)? {
+                let part = self.part(&part.driver, &part.document);
+                records.extend(part.map(|part| (part.first_block, record)));
+            }
+
+            // The order decides between equal ratings.
+            records.sort_by_key(|(block, _)| *block);
+        }
+        Ok(records.into_iter().map(|(_, record)| record).collect())
     }
 
     /// Adds the texts to a record that was read without them.
     fn with_texts(&self, record: &Arc<Vulnerability>) -> Result<Arc<Vulnerability>, DatasetError> {
-        let mut places = self.id_places(id_key(&record.id))?;
-        places.retain(|place| place.row == IdKind::Own.number());
-        let mut found = None;
-        self.each_record(&places, &mut |places, head| {
-            if found.is_none() && head.vulnerability()? == **record {
-                found = Some(places[0]);
-            }
-            Ok(())
-        })?;
-        let Some(place) = found else { return Ok(Arc::clone(record)) };
-        let mut whole = Vulnerability::clone(record);
-        self.texts(place)?.put(&mut whole);
-        Ok(Arc::new(whole))
+        // The record's own feed comes first, which saves reading other feeds' records of the CVE.
+        for is_own_feed in [true, false] {
+            let mut places = self.id_places(id_key(&record.id), |member| {
+                member.available().is_some() && member.has_feed(&record.driver) == is_own_feed
+            })?;
+            places.retain(|place| place.row == IdKind::Own.number());
+
+            let mut found = None;
+            self.each_record(&places, &mut |places, head| {
+                if found.is_none() && head.vulnerability()? == **record {
+                    found = Some(places[0]);
+                }
+                Ok(())
+            })?;
+            let Some(place) = found else { continue };
+
+            let mut whole = Vulnerability::clone(record);
+            self.texts(place)?.put(&mut whole);
+            return Ok(Arc::new(whole));
+        }
+        Ok(Arc::clone(record))
     }
+}
+
+/// Returns the ratings of a record that was looked up by `id`.
+pub(super) fn ratings_for(record: &Vulnerability, id: &str) -> Vec<Severity> {
+    let cve = record.upstream.iter().find(|cve| cve.eq_ignore_ascii_case(id));
+    record.ratings(cve.map(String::as_str))
 }
 
 fn unreadable(error: DatasetError) -> SourceError {

@@ -44,6 +44,10 @@ pub struct Manifest {
     /// Documents that belong in the generation and have not been downloaded yet.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub missing: Vec<MissingInput>,
+    /// In a published copy, the file with its [`super::Summary`]. It is stored like a segment, and
+    /// always read whole.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub summary: Option<SegmentFile>,
 }
 
 /// A document whose first download is still running, has failed, or was deferred.
@@ -197,6 +201,7 @@ impl Manifest {
             normalizer: NORMALIZER_VERSION,
             drivers: drivers(inputs),
             missing,
+            summary: None,
         };
         manifest.generation = manifest.content_id();
         manifest
