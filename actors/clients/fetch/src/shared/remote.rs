@@ -213,15 +213,18 @@ impl<'a> RemoteDataset<'a> {
             + self.files.lock().iter().map(|(file, _)| bytes(file) as u64).sum::<u64>()
     }
 
-    /// Downloads and verifies the indexes and blocks that lookups missed since the last call.
+    /// Downloads and verifies the indexes that lookups have missed, or else the missed blocks.
     /// Returns false if there were none.
     pub async fn fetch_missed(&self) -> Result<bool, SharedError> {
         let missed = self.deferred.iter().filter(|entry| entry.is_missed());
         let files = open_all(self.copy, missed.map(|entry| &entry.input).collect()).await?;
-        let has_opened = !files.is_empty();
-        self.register(files)?;
+        if files.is_empty() {
+            return self.fetch_blocks().await;
+        }
 
-        Ok(self.fetch_blocks().await? || has_opened)
+        // The new indexes lead to further blocks. Fetching all blocks together saves a full match.
+        self.register(files)?;
+        Ok(true)
     }
 
     async fn fetch_blocks(&self) -> Result<bool, SharedError> {
