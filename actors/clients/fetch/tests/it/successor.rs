@@ -98,10 +98,11 @@ async fn only_a_long_outage_replaces_the_secdb() {
     })
     .await;
 
-    for (day, expected) in [(1, SECDB), (4, CHAINGUARD_ARCHIVE)] {
-        let outcome = run(&on_day(&place, &broken, day), Some(&first)).await;
-        assert_eq!(documents(&outcome), [expected]);
-    }
+    let brief = run(&on_day(&place, &broken, 1), Some(&first)).await;
+    assert!(reason(&brief, "wolfi").contains("status 403"));
+
+    let long = run(&on_day(&place, &broken, 4), Some(&first)).await;
+    assert_eq!(documents(&long), [CHAINGUARD_ARCHIVE]);
 }
 
 #[tokio::test]
@@ -113,7 +114,7 @@ async fn a_broken_successor_fails_the_sync_and_keeps_the_data() {
     let second = run(&on_day(&place, &server, 4), Some(&first)).await;
 
     assert!(reason(&second, "wolfi").contains(&archive_path()));
-    assert_eq!(documents(&second), [SECDB]);
+    assert!(second.dataset.is_none(), "the previous generation stays active");
 }
 
 #[tokio::test]
