@@ -188,7 +188,12 @@ class Builder:
         layers = metadata[:1] + padding + programs + metadata[1:]
 
         rootfs = {"type": "layers", "diff_ids": [it["diff_id"] for it in layers]}
-        config = {"architecture": "amd64", "os": "linux", "config": {}, "rootfs": rootfs}
+        settings = {
+            "Env": [f"{image['variable']}=1"] if "variable" in image else [],
+            "Labels": CATALOG["labels"].get(image.get("system"), {}),
+        }
+        history = [{"created_by": step} for step in CATALOG["history"].get(image.get("system"), [])]
+        config = {"architecture": "amd64", "os": "linux", "config": settings, "history": history, "rootfs": rootfs}
         manifest = {
             "schemaVersion": 2,
             "mediaType": MANIFEST_TYPE,

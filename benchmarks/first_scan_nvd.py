@@ -1,4 +1,4 @@
-"""Simulates the `cveIds` lookup of NVD's API for first_scan.py, using a mirror's yearly files."""
+"""Simulates the lookups by ID and by date of NVD's API for first_scan.py, using a mirror's yearly files."""
 
 import gzip
 import json
@@ -14,6 +14,8 @@ FILES = "nvd.nist.gov/feeds/json/cve/2.0"
 IDS_MAX = 100
 REQUESTS_MAX = 5
 WINDOW_SECONDS = 30
+# The file of recent changes covers eight days, and a daily copy is half a day old on average.
+LATEST_SHARE = 16
 CVE_ID = re.compile(r"CVE-\d{4}-\d{4,}")
 RECORD_START = re.compile(r'\{\s*"cve"\s*:')
 
@@ -36,6 +38,7 @@ class NvdApi:
         self.index = mirror.with_name(f"{mirror.name}.nvd.sqlite")
         self.lock = threading.Lock()
         self.request_times: list[float] = []
+        self.latest_records: list[dict[str, dict[str, object]]] = []
 
     def update_index(self) -> None:
         with closing(sqlite3.connect(self.index)) as index, index:
@@ -50,6 +53,14 @@ class NvdApi:
                 if indexed.get(path.name) != modified_ns:
                     index.executemany("REPLACE INTO records VALUES (?, ?)", read_records(path))
                     index.execute("REPLACE INTO files VALUES (?, ?)", (path.name, modified_ns))
+
+        for path in self.files.glob("*-modified.json.gz"):
+            self.latest_records = [json.loads(body) for _, body in list(read_records(path))[::LATEST_SHARE]]
+
+    def list_latest(self) -> bytes:
+        """Returns half a day's changes, whatever the requested dates."""
+        now = time.strftime("%Y-%m-%dT%H:%M:%S.000", time.gmtime())
+        return self.encode_page([{"cve": {**it["cve"], "lastModified": now}} for it in self.latest_records])
 
     def admit_request(self) -> bool:
         """Returns false if the request exceeds the rate limit for clients without an API key."""
@@ -71,6 +82,10 @@ class NvdApi:
             query = f"SELECT body FROM records WHERE id IN ({','.join('?' * len(ids))})"
             records = [json.loads(body) for (body,) in index.execute(query, ids)]
 
+        return self.encode_page(records)
+
+    @staticmethod
+    def encode_page(records: list[object]) -> bytes:
         page = {
             "resultsPerPage": len(records),
             "startIndex": 0,

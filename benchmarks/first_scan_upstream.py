@@ -169,7 +169,8 @@ class Handler(BaseHTTPRequestHandler):
             # NVD's CDN sends this response, including the delay of zero.
             return self.respond(429, {"Retry-After": "0"}, b"error code: 1015\n")
 
-        page = self.server.nvd.look_up(query.get("cveIds", [""])[0].split(","))
+        nvd = self.server.nvd
+        page = nvd.list_latest() if "lastModStartDate" in query else nvd.look_up(query.get("cveIds", [""])[0].split(","))
         if page is None:
             self.respond(404, {})
         elif self.accepts_gzip and self.server.nvd_gzip:

@@ -46,6 +46,10 @@ use kedge_client::Client;
 use std::io::Write;
 use std::process::ExitCode;
 
+/// Parsing feeds makes many small allocations on many threads.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// State shared by all commands: output, progress and connection settings.
 pub(crate) struct Session {
     pub(crate) out: Out,

@@ -1,11 +1,15 @@
 //! Progress, notes and warnings, all on standard error.
 
 use crate::output::table::plain;
-use indicatif::{ProgressBar, ProgressStyle};
+use indicatif::{MultiProgress, ProgressBar, ProgressStyle};
 use serde_json::json;
 use std::io::{IsTerminal, Write};
+use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
+
+/// Gives each running stage its own line.
+static BARS: LazyLock<MultiProgress> = LazyLock::new(MultiProgress::new);
 
 /// `--progress`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -87,7 +91,7 @@ impl Ui {
     /// Begins a stage.
     pub(crate) fn stage(self, doing: &str) -> Stage {
         let bar = (self.shown == ProgressDisplay::Bars).then(|| {
-            let bar = ProgressBar::new_spinner();
+            let bar = BARS.add(ProgressBar::new_spinner());
             bar.set_style(spinner());
             bar.set_message(doing.to_owned());
             bar.enable_steady_tick(Duration::from_millis(120));
@@ -133,7 +137,7 @@ fn transfer() -> ProgressStyle {
 
 fn print_line(line: &str) {
     // A closed standard error must not fail the command.
-    let _ = writeln!(anstream::stderr().lock(), "{line}");
+    let _ = BARS.suspend(|| writeln!(anstream::stderr().lock(), "{line}"));
 }
 
 fn event(value: &serde_json::Value) {

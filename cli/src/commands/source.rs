@@ -284,6 +284,7 @@ const FLAGS: TargetFlags = TargetFlags {
     secrets: false,
     file_list: false,
     package_files: false,
+    on_pull: None,
     partial_pull: false,
     cache: CacheFlags::OFF,
     registry: RegistryFlags::DEFAULT,

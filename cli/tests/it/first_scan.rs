@@ -2,8 +2,11 @@
 
 use crate::run::{Home, Run};
 use crate::stub::{Stub, StubResponse};
+use kedge_artifact::digest::Digest;
+use kedge_artifact::time::Timestamp;
 use serde_json::{Value, json};
 use std::fs;
+use std::time::{SystemTime, UNIX_EPOCH};
 
 const CVE: &str = "CVE-2030-0001";
 const CRITICAL: &str = "CVSS:3.1/AV:N/AC:L/PR:N/UI:N/S:U/C:H/I:H/A:H";
@@ -302,4 +305,109 @@ fn a_gate_fetches_nvd_for_a_java_product_but_not_for_a_library() {
 
     scanner.scan("pkg:maven/org.apache.solr/solr-core@9.0.0", &["--fail-on", "high"]);
     assert_ne!(scanner.requests("nvdcve"), [""; 0]);
+}
+
+/// Serves the public copy as of 30 hours ago, in which a CVE has no rating. Returns that time too.
+fn copy_without_rating() -> (Vec<StubResponse>, Timestamp) {
+    const COPY: &str = "GET /github.com/fkie-cad/nvd-json-data-feeds/releases/latest/download/CVE-";
+
+    let now_ms = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_millis();
+    let released = Timestamp(i64::try_from(now_ms).unwrap() - 30 * 3_600_000);
+    let file = json!({"cve_items": [{"id": "CVE-2020-0001"}]}).to_string();
+    let digest = Digest::of(file.as_bytes());
+    let metadata = format!("lastModifiedDate:{released}\nsize:{}\n{digest}", file.len());
+
+    (vec![(format!("{COPY}2020.json").leak(), 200, file), (COPY, 200, metadata)], released)
+}
+
+/// Scans a package with a CVE that NVD has rated after the release of its copy, and delivers at `route`.
+fn scan_after_rating(route: &'static str, gate: &str) -> (Scanner, Run) {
+    let (copy, released) = copy_without_rating();
+    let record = json!({
+        "id": "CVE-2020-0001", "lastModified": released.plus_ms(3_600_000).to_string(),
+        "metrics": {"cvssMetricV31": [{"source": "nvd@nist.gov", "cvssData": {"vectorString": CRITICAL}}]},
+    });
+    let changes =
+        document(route, &json!({"totalResults": 1, "vulnerabilities": [{"cve": record}]}));
+
+    let mut documents = secdb();
+    documents[1].2 = documents[1].2.replace(CVE, "CVE-2020-0001");
+    let scanner = Scanner::new([documents, copy, vec![changes]].concat());
+
+    let run = scanner.scan(ALPINE, &["--fail-on", gate, "--no-cve-lookup"]);
+    (scanner, run)
+}
+
+#[test]
+fn a_gate_adds_nvds_latest_changes_before_it_passes() {
+    let api = "GET /services.nvd.nist.gov/rest/json/cves/2.0?resultsPerPage";
+    let file = "GET /nvd.nist.gov/feeds/json/cve/2.0/nvdcve-2.0-modified";
+
+    for (route, file_count) in [(api, 0), (file, 1)] {
+        let (scanner, run) = scan_after_rating(route, "high");
+
+        assert_eq!(run.code, 2, "{run:?}");
+        assert_eq!(scanner.requests("nvdcve").len(), file_count);
+    }
+}
+
+#[test]
+fn a_failed_gate_does_not_wait_for_nvds_latest_changes() {
+    let (scanner, run) = scan_after_rating("GET /services.nvd.nist.gov", "unknown");
+
+    assert_eq!(run.code, 2, "{run:?}");
+    assert_eq!(scanner.requests("nvd.nist.gov"), [""; 0]);
+}
+
+#[test]
+fn a_gate_warns_if_nvds_latest_changes_are_unavailable() {
+    let (_, run) = scan_after_rating("GET /elsewhere", "high");
+
+    assert!(run.stderr.contains("warning: NVD's changes since"), "{run:?}");
+}
+
+#[test]
+fn a_failed_feed_is_requested_once_in_a_scan_with_several_steps() {
+    let refusal = ("GET /endoflife.date", 403, String::new());
+    let scanner = Scanner::new([secdb(), vec![refusal]].concat());
+
+    scanner.scan(ALPINE, &["--fail-on", "high"]);
+
+    assert_ne!(scanner.requests("Maven/all.zip"), [""; 0]);
+    assert_eq!(scanner.requests("endoflife.date").len(), 1);
+}
+
+#[test]
+fn an_images_configuration_starts_downloads_unless_the_scan_is_offline() {
+    let layer = "\0".repeat(1024);
+    let digest = |text: &str| Digest::of(text.as_bytes()).to_string();
+    let config = json!({
+        "architecture": "amd64", "os": "linux", "config": {"Env": ["PYTHON_VERSION=3.13.1"]},
+        "rootfs": {"type": "layers", "diff_ids": [digest(&layer)]},
+    })
+    .to_string();
+
+    let descriptor = |kind: &str, text: &str| json!({"mediaType": format!("application/vnd.oci.image.{kind}"), "digest": digest(text), "size": text.len()});
+    let manifest = json!({
+        "schemaVersion": 2, "mediaType": "application/vnd.oci.image.manifest.v1+json",
+        "config": descriptor("config.v1+json", &config), "layers": [descriptor("layer.v1.tar", &layer)],
+    });
+    let blob = |text: String| (&*format!("GET /v2/app/blobs/{}", digest(&text)).leak(), 200, text);
+    let registry = Stub::new(vec![
+        document("GET /v2/app/manifests/", &manifest),
+        blob(config),
+        blob(layer),
+        document("GET /v2/", &json!({})),
+    ]);
+    let image = registry.url.replace("http://", "registry:") + "/app:1";
+
+    for (flags, expects_download) in [(&["--offline"][..], false), (&[], true)] {
+        let scanner = Scanner::new([secdb(), nvd()].concat());
+        scanner.scan(ALPINE, &[]);
+
+        let run = scanner.home.run(&[&["scan", &image, "--registry-insecure"], flags].concat());
+
+        assert!(run.stderr.contains("Cataloged packages"), "{run:?}");
+        assert_eq!(!scanner.requests("PyPI").is_empty(), expects_download);
+    }
 }

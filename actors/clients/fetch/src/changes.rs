@@ -10,6 +10,7 @@
 use crate::cache::{Note, Validators};
 use crate::content::{Base, ChangeArchive, Content};
 use crate::directory;
+use crate::early::EarlyParser;
 use crate::http::{FetchError, FetchOutcome, http_date};
 use crate::limits::{
     ARCHIVE_AGE_MS, CHANGES_MAX, CHANGES_PERCENT, NOT_FOUND_MAX, PARALLEL_RECORDS, PROBED_RECORDS,
@@ -226,6 +227,9 @@ impl<'a> IncrementalArchive<'a> {
         if expected.len() > CHANGES_MAX {
             expected.clear();
         }
+
+        let outdated = expected.iter().chain(&rows.deleted).map(|name| id_in(name)).collect();
+        let parser = EarlyParser::start(self.site, &archive, outdated);
         let (download, prefetched) =
             futures::join!(self.site.download(&archive, None), self.singles(expected.clone()));
         let FetchOutcome::Fresh(path, validators) = download? else { return self.packed().await };
@@ -248,7 +252,12 @@ impl<'a> IncrementalArchive<'a> {
         }
         let bytes = std::fs::metadata(&path).map_or(0, |file| file.len());
         let base = Base::Download { path, key: archive.key() };
-        self.content(snapshot, base, bytes, singles, rows.deleted).map(Some)
+        let mut content = self.content(snapshot, base, bytes, singles, rows.deleted)?;
+
+        if let Some(parser) = parser {
+            content.parsed = parser.finish(&content.removed).await.map(Box::new);
+        }
+        Ok(Some(content))
     }
 
     /// Returns [`made_at`] before the archive is downloaded.
@@ -307,13 +316,9 @@ impl<'a> IncrementalArchive<'a> {
         gone: BTreeSet<String>,
     ) -> Result<Content, FetchError> {
         self.remember("newest", &Note { not_found: singles.not_found, ..snapshot.clone() })?;
-        let id = |name: &String| {
-            let file = name.rsplit('/').next().unwrap_or(name);
-            file.trim_end_matches(".json").to_ascii_uppercase()
-        };
         Ok(Content {
             changes: singles.archive,
-            removed: gone.iter().chain(&singles.found).map(id).collect(),
+            removed: gone.iter().chain(&singles.found).map(|name| id_in(name)).collect(),
             ..Content::new(state_of(snapshot), bytes, base)
         })
     }
@@ -401,6 +406,12 @@ impl<'a> IncrementalArchive<'a> {
     fn key(&self, slot: &str) -> String {
         format!("{}#{slot}", self.site.base.join(&self.document).key())
     }
+}
+
+/// Returns the uppercase ID in a record's file name.
+fn id_in(name: &str) -> String {
+    let file = name.rsplit('/').next().unwrap_or(name);
+    file.trim_end_matches(".json").to_ascii_uppercase()
 }
 
 /// Identifies the state of a document by its lists.

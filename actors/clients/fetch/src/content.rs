@@ -1,9 +1,11 @@
 //! The fetched content of one document: all of its records, or only the changed ones.
 
 use crate::cache::{DriverCache, Note};
+use crate::early::ParsedArchive;
 use crate::http::http_date;
 use crate::records::Writer;
 use kedge_artifact::time::Timestamp;
+use kedge_feeds::Item;
 use std::collections::BTreeSet;
 use std::io;
 use std::path::PathBuf;
@@ -26,6 +28,14 @@ pub(crate) struct Content {
     pub(crate) changes: Option<PathBuf>,
     /// Uppercase IDs of deleted and changed records.
     pub(crate) removed: BTreeSet<String>,
+    /// The remaining records of `base`, if they were parsed during the download.
+    pub(crate) parsed: Option<Box<ParsedArchive>>,
+}
+
+/// Returns an item's ID in the form of [`Content::removed`].
+pub(crate) fn id_of(item: &Item) -> Option<String> {
+    let Item::Advisory(advisory) = item else { return None };
+    Some(advisory.vulnerability.id.to_ascii_uppercase())
 }
 
 /// Where the unchanged records are.
@@ -63,6 +73,7 @@ impl Content {
             base,
             changes: None,
             removed: BTreeSet::new(),
+            parsed: None,
         }
     }
 }

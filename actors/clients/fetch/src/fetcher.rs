@@ -6,6 +6,7 @@ use crate::content::Content;
 use crate::directory;
 use crate::extras;
 use crate::http::FetchError;
+use crate::limits::LATEST_CHANGES_TIMEOUT;
 use crate::location::Location;
 use crate::nvd::copy::{self, CopyRelease};
 use crate::nvd::{self, RecentChanges};
@@ -17,10 +18,11 @@ use crate::site::{Site, blocking};
 use crate::successor::{self, Choice};
 use kedge_feeds::release_documents;
 use kedge_feeds::source::{
-    AMAZON_2027, AMAZON_EXTRAS, ARCHIVE_LATEST, Document, Documents, Format, NVD_LOOKUPS, Paging,
-    Repository, Updates, nvd_document,
+    AMAZON_2027, AMAZON_EXTRAS, ARCHIVE_LATEST, CONTENT_SETS, Document, Documents, Format,
+    NVD_LOOKUPS, Paging, Repository, Updates, nvd_document,
 };
 use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 /// The result of fetching one document.
@@ -48,6 +50,7 @@ enum Method {
     CopiedNvdYear(u16, Arc<CopyRelease>),
     NvdLookup(Paging, BTreeSet<String>),
     Csaf(&'static [&'static str]),
+    ContentSets,
     Repository(&'static Repository),
     Pointer(&'static str),
 }
@@ -83,6 +86,10 @@ pub(crate) async fn requests(site: &Site<'_>) -> Result<Vec<Request>, FetchError
         }
         Documents::Pages(paging) => pages(paging),
         Documents::Nvd(paging) => nvd_requests(site, paging).await?,
+        Documents::CsafArchive(folders) if site.source.format == Format::RedHatVex => vec![
+            request(ARCHIVE_LATEST, Method::Csaf(folders)),
+            request(CONTENT_SETS, Method::ContentSets),
+        ],
         Documents::CsafArchive(folders) => vec![request(ARCHIVE_LATEST, Method::Csaf(folders))],
         Documents::Pointer(path) => vec![request(path, Method::Pointer(path))],
         Documents::Repositories(list) => {
@@ -96,7 +103,41 @@ pub(crate) async fn copy_requests(site: &Site<'_>) -> Result<Vec<Request>, Fetch
     let Some(release) = CopyRelease::open(site).await?.map(Arc::new) else { return Ok(Vec::new()) };
 
     let year = |it| request(&nvd_document(it), Method::CopiedNvdYear(it, Arc::clone(&release)));
-    Ok(release.years(site).rev().map(year).collect())
+    Ok(from_both_ends(release.years(site)).map(year).collect())
+}
+
+/// The newest years are the largest, so they must start early. The oldest arrive quickly, and occupy the
+/// parsers meanwhile.
+fn from_both_ends(mut years: RangeInclusive<u16>) -> impl Iterator<Item = u16> {
+    let takes_newest = [true, false, false].into_iter().cycle();
+    takes_newest
+        .map_while(move |is_newest| if is_newest { years.next_back() } else { years.next() })
+}
+
+/// Lists NVD's years with the changes that its public copy does not have yet.
+pub(crate) async fn latest_requests(site: &Site<'_>) -> Result<Vec<Request>, FetchError> {
+    let listing = async {
+        if let Documents::Nvd(paging) = site.source.documents
+            && let Some(recent) = nvd::latest::fetch(site, paging).await
+        {
+            return Ok(year_requests(site, recent));
+        }
+        requests(site).await
+    };
+
+    tokio::time::timeout(LATEST_CHANGES_TIMEOUT, listing).await.unwrap_or_else(|_| {
+        let what =
+            format!("the download took more than {} seconds", LATEST_CHANGES_TIMEOUT.as_secs());
+        Err(FetchError::Network { url: nvd_files(site).base.to_string(), what })
+    })
+}
+
+fn year_requests(site: &Site<'_>, recent: RecentChanges) -> Vec<Request> {
+    let recent = Arc::new(recent);
+    let year = |it| request(&nvd_document(it), Method::NvdYear(it, recent.clone()));
+
+    // The newest years are the largest.
+    recent.years(site).rev().map(year).collect()
 }
 
 fn request(path: &str, method: Method) -> Request {
@@ -116,12 +157,7 @@ async fn nvd_requests(site: &Site<'_>, paging: Paging) -> Result<Vec<Request>, F
     // All of the upstream's API takes 20 minutes, which is too long for a few ratings.
     let may_use_api = !nvd::has_files(site) && *selection == NvdSelection::All;
     match RecentChanges::fetch(&nvd_files(site)).await {
-        Ok(Some(recent)) => {
-            let recent = Arc::new(recent);
-            let year = |it| request(&nvd_document(it), Method::NvdYear(it, recent.clone()));
-            // The newest years are the largest.
-            Ok(recent.years(site).rev().map(year).collect())
-        }
+        Ok(Some(recent)) => Ok(year_requests(site, recent)),
         Ok(None) if may_use_api || site.mirrored => Ok(pages(paging)),
         Ok(None) => {
             let place = nvd_files(site).base.to_string();
@@ -148,6 +184,9 @@ fn nvd_files<'a>(site: &Site<'a>) -> Site<'a> {
 }
 
 pub(crate) async fn fetch(site: &Site<'_>, request: &Request) -> FetchResult {
+    let second = site.second().filter(|_| matches!(request.method, Method::ContentSets));
+    let site = second.as_ref().unwrap_or(site);
+
     let path = &request.document;
     let is_published = !site.mirrored && site.source.is_always_published(path);
     let is_needed = site.source.format != Format::Nvd && site.options.needs(site.source, path);
@@ -208,6 +247,7 @@ async fn document(
         Method::CopiedNvdYear(year, release) => {
             return Ok(found(site, &copy::file_name(year), Some(release.year(site, *year).await?)));
         }
+        Method::ContentSets => return content_sets(site).await,
         Method::Csaf(folders) => return csaf(site, folders).await,
         Method::Repository(Repository { path: AMAZON_EXTRAS, .. }) => extras::archive(site).await?,
         Method::Repository(Repository { path, .. }) => {
@@ -231,6 +271,14 @@ async fn successor_document(site: &Site<'_>, path: &str) -> Result<LocatedConten
         place: site.base.join(path).to_string(),
         what: "document was not found".into(),
     })
+}
+
+async fn content_sets(site: &Site<'_>) -> Result<Option<LocatedContent>, FetchError> {
+    match site.document(CONTENT_SETS).await {
+        // An older mirror may be a bucket, or a proxy that permits only the archive's directory.
+        Err(FetchError::Status { status: 403, .. }) if site.mirrored => Ok(None),
+        result => Ok(found(site, CONTENT_SETS, result?)),
+    }
 }
 
 /// Tries the feed's second base URL if the first fails. If both fail, returns the first error.

@@ -26,6 +26,7 @@ mod site;
 mod changes;
 mod content;
 mod directory;
+mod early;
 mod extras;
 mod fetcher;
 mod lists;

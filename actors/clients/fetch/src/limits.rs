@@ -62,6 +62,10 @@ pub const PUBLIC_COPY_BUILD_MS: i64 = 6 * 3_600_000;
 /// Time without progress after which a public copy gives way to the publisher.
 pub const PUBLIC_COPY_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// Total time that a scan waits for the changes since that copy's release. NVD's file of recent changes
+/// takes 90 seconds at its lowest known speed.
+pub const LATEST_CHANGES_TIMEOUT: Duration = Duration::from_secs(150);
+
 /// Uncompressed bytes below which the copy's file of a past year must be incomplete. Every year has more
 /// than a thousand records.
 pub const PUBLIC_COPY_YEAR_BYTES_MIN: u64 = 500_000;

@@ -2,6 +2,7 @@
 //! (<https://nvd.nist.gov/vuln/data-feeds>). They have no rate limit, unlike the API.
 
 pub(crate) mod copy;
+pub(crate) mod latest;
 pub(crate) mod lookup;
 
 use crate::cache::{DriverCache, Note};
@@ -173,11 +174,19 @@ impl RecentChanges {
             check_copy(copy.as_ref(), checksum, None).map_err(invalid)?;
         }
 
+        Self::new(note.digest.clone(), newest, years)
+    }
+
+    fn new(
+        digest: String,
+        newest: Option<Timestamp>,
+        years: BTreeMap<u16, ChangeArchive>,
+    ) -> io::Result<Self> {
         let mut archives = BTreeMap::new();
         for (year, archive) in years {
             archives.extend(archive.finish()?.map(|path| (year, path)));
         }
-        Ok(Self { digest: note.digest.clone(), newest, archives, is_read: true })
+        Ok(Self { digest, newest, archives, is_read: true })
     }
 
     /// Returns the years to fetch, based on the data because the local clock may be wrong.

@@ -31,6 +31,9 @@ pub struct OnDemand {
     /// The labels of all scopes that scans have requested.
     #[serde(default)]
     requested: BTreeSet<String>,
+    /// The downloads that have failed in this scan, which its later steps do not wait for again.
+    #[serde(skip)]
+    pub failed: BTreeSet<String>,
 }
 
 fn interval_ms(source: &Source) -> i64 {
@@ -46,18 +49,16 @@ fn keys(source: &Source, options: &Options) -> Vec<String> {
     }
 
     let is_summary = source.format == Format::Ubuntu && options.accepts_ubuntu_summary;
-    let is_daily = source.format == Format::Nvd
-        && matches!(options.public_copy, PublicCopyUse::InsteadOfPublisher | PublicCopyUse::Only);
-    let suffix = if is_summary {
-        " summary"
-    } else if is_daily {
-        " daily"
-    } else {
-        ""
-    };
+    let suffix = if is_summary { " summary" } else { "" };
 
     let used = options.scopes.iter().flatten().filter(|scope| source.is_used_for("", scope));
     used.map(|scope| format!("{} {}{suffix}", source.name, scope.label())).collect()
+}
+
+/// Returns the entry in [`OnDemand::failed`]. An attempt without NVD's own host does not rule that host out.
+fn attempt(source: &Source, options: &Options, key: &str) -> String {
+    let is_copy_only = source.format == Format::Nvd && options.public_copy == PublicCopyUse::Only;
+    if is_copy_only { format!("{key} copy") } else { key.to_owned() }
 }
 
 const fn can_cause_gap(source: &Source) -> bool {
@@ -82,6 +83,12 @@ fn has_feed(manifest: Option<&Manifest>, name: &str) -> bool {
     manifest.is_some_and(|manifest| manifest.drivers.iter().any(|driver| driver.name == name))
 }
 
+fn select_nvd(options: &mut Options, part: NvdSelection) {
+    options.nvd = part;
+    options.drivers = ["nvd".to_owned()].into();
+    options.scopes = Some([Scope::Cpe].into());
+}
+
 impl OnDemand {
     /// Restricts `options` to the feeds of `scopes` that are missing or stale. Returns false if
     /// there are none. NVD is deferred unless `scopes` contains [`Scope::Cpe`] or the database
@@ -101,7 +108,9 @@ impl OnDemand {
 
         let is_due = |source: &&Source| {
             let is_fresh = |key: &String| {
-                current.is_some() && self.is_fresh(key, interval_ms(source), options.now)
+                let has_failed = self.failed.contains(&attempt(source, options, key));
+                current.is_some()
+                    && (has_failed || self.is_fresh(key, interval_ms(source), options.now))
             };
             (source.default_enabled
                 || options.enabled.contains(source.name)
@@ -146,10 +155,20 @@ impl OnDemand {
             }
         };
 
-        options.nvd = part;
-        options.drivers = ["nvd".to_owned()].into();
-        options.scopes = Some([Scope::Cpe].into());
+        select_nvd(options, part);
         is_due
+    }
+
+    /// Restricts `options` to the latest changes in a stored part of NVD. Returns false if NVD has
+    /// already failed in this scan.
+    pub fn select_latest(&self, options: &mut Options, part: NvdSelection) -> bool {
+        select_nvd(options, part);
+        if options.public_copy != PublicCopyUse::Never {
+            options.public_copy = PublicCopyUse::BeforePublisher;
+        }
+
+        Source::named("nvd")
+            .is_some_and(|nvd| keys(nvd, options).iter().any(|key| !self.failed.contains(key)))
     }
 
     /// Makes the data due that was not available when it was checked before `time`. A gate must not
@@ -240,6 +259,10 @@ impl OnDemand {
             let is_incomplete = is_incomplete(source, result);
             let wait_ms = if is_incomplete { wait_ms.min(ON_DEMAND_RETRY_MS) } else { wait_ms };
             for key in keys(source, options) {
+                if matches!(result.state, DriverState::Failed { .. }) {
+                    self.failed.insert(attempt(source, options, &key));
+                }
+
                 self.incomplete.remove(&key);
                 self.incomplete.extend(is_incomplete.then(|| (key.clone(), options.now)));
                 self.due.insert(key, options.now.plus_ms(wait_ms));

@@ -213,6 +213,11 @@ impl Options {
         scopes.any(|it| source.is_required_for(document, it) || source.supplements(document, it))
     }
 
+    /// Returns true if a scan is waiting for this sync.
+    pub(crate) const fn is_for_scan(&self) -> bool {
+        self.optional_timeout.is_some()
+    }
+
     /// Returns [`Options::optional_timeout`] if it applies to the feed.
     pub(crate) fn timeout_of(&self, source: &Source) -> Option<Duration> {
         let only_rates = source.format == Format::Nvd && self.nvd != NvdSelection::All;

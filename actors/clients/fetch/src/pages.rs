@@ -4,7 +4,7 @@
 //! The first fetch downloads all pages and resumes if it is interrupted. Later fetches request only
 //! the changes. `api` builds the requests and parses the responses of each API.
 
-mod api;
+pub(crate) mod api;
 
 use crate::cache::{Note, Validators, read_json, write_json};
 use crate::http::{FetchError, FetchOutcome};
@@ -23,7 +23,7 @@ use std::path::{Path, PathBuf};
 
 /// Overlap with the previous update, because records appear in the API later than their timestamps
 /// suggest.
-const OVERLAP_MS: i64 = 15 * 60_000;
+pub(crate) const OVERLAP_MS: i64 = 15 * 60_000;
 
 /// The progress of a full download, stored next to the pages.
 #[derive(Debug, Clone, Serialize, Deserialize)]

@@ -36,7 +36,8 @@ const RELEASES: [(&str, &str); 15] = [
 
 /// Returns the release number for `codename`. A newer release is stored under its codename, which
 /// matching also tries.
-fn release(codename: &str) -> Option<&str> {
+#[must_use]
+pub fn release(codename: &str) -> Option<&str> {
     let known = RELEASES.iter().find(|(name, _)| *name == codename);
     known.map(|(_, release)| *release).or(record::is_release(codename).then_some(codename))
 }

@@ -59,6 +59,7 @@ pub mod vex;
 pub mod dataset;
 
 pub use alpine::release_documents;
+pub use debian::release as debian_release;
 pub use names::normalize_package;
 pub use nvd::file::{CopyIdentity, each_item as each_nvd_item};
 pub use parallel::Threads;

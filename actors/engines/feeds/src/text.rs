@@ -23,6 +23,10 @@ pub(crate) fn truncate(text: &str, chars: usize) -> String {
 
 /// Collapses all whitespace to single spaces, then truncates.
 pub(crate) fn line(text: &str, chars: usize) -> String {
+    if text.bytes().all(|byte| byte.is_ascii_graphic()) {
+        return truncate(text, chars);
+    }
+
     truncate(&text.split_whitespace().collect::<Vec<_>>().join(" "), chars)
 }
 

@@ -1,7 +1,7 @@
 //! Determines which advisory data an SBOM needs, before any data is available.
 
 use crate::run::{ImageSetup, PlannedPackage, planned};
-use crate::{AdvisoryCache, MatchOptions, Matching};
+use crate::{AdvisoryCache, MatchOptions, Matching, NVD_DATA_MISSING, find_matches};
 use kedge_artifact::advisory::{
     Advisory, AdvisorySource, Candidate, EndOfLife, Epss, Kev, Scope, SourceError,
 };
@@ -10,7 +10,9 @@ use kedge_artifact::time::Timestamp;
 use std::collections::BTreeSet;
 
 /// An advisory source that reports every scope as covered, so that every lookup is planned.
-struct Everything;
+struct Everything {
+    is_nvd_pending: bool,
+}
 
 impl AdvisorySource for Everything {
     fn generation(&self) -> String {
@@ -21,8 +23,12 @@ impl AdvisorySource for Everything {
         Ok(Vec::new())
     }
 
-    fn coverage(&self, _: &Scope) -> Option<Timestamp> {
-        Some(Timestamp(0))
+    fn coverage(&self, scope: &Scope) -> Option<Timestamp> {
+        self.pending_feed(scope).is_none().then_some(Timestamp(0))
+    }
+
+    fn pending_feed(&self, scope: &Scope) -> Option<&str> {
+        (self.is_nvd_pending && *scope == Scope::Cpe).then_some("nvd")
     }
 
     fn by_id(&self, _: &str) -> Result<Vec<Advisory>, SourceError> {
@@ -61,14 +67,25 @@ impl Matching<'_> {
     }
 }
 
+/// Returns true if the SBOM has a gap without NVD, whatever the other feeds contain.
+#[must_use]
+pub fn needs_nvd(sbom: &Sbom, options: &MatchOptions) -> bool {
+    let matches = find_matches(sbom, &Everything { is_nvd_pending: true }, options);
+    matches.problems.iter().any(|problem| problem.code == NVD_DATA_MISSING)
+}
+
 /// Returns the releases and ecosystems in which the SBOM's packages are looked up. A release
 /// implies its support channels. NVD is not included.
 #[must_use]
 pub fn needed_scopes(sbom: &Sbom, options: &MatchOptions) -> BTreeSet<Scope> {
     // Kernel headers count toward the coverage of their release.
     let options = &MatchOptions { kernel_headers: true, ..options.clone() };
-    let matching =
-        Matching { sbom, source: &Everything, options, cache: &AdvisoryCache::default() };
+    let matching = Matching {
+        sbom,
+        source: &Everything { is_nvd_pending: false },
+        options,
+        cache: &AdvisoryCache::default(),
+    };
     let is_needed = |scope: &Scope| match scope {
         Scope::Distro { version, channel, .. } => !version.is_empty() && channel.is_empty(),
         Scope::Ecosystem { .. } => true,

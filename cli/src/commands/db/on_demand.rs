@@ -9,7 +9,7 @@ use crate::text;
 use kedge_artifact::advisory::{AdvisorySource, Scope};
 use kedge_artifact::time::Timestamp;
 use kedge_feeds::dataset::Dataset;
-use kedge_feeds::source::{ARCHIVE_LATEST, nvd_year};
+use kedge_feeds::source::{ARCHIVE_LATEST, nvd_document, nvd_year};
 use kedge_fetch::limits::{
     GATE_RATINGS_TIMEOUT, NVD_LOOKUP_IDS, NVD_LOOKUPS_MAX, NVD_REQUESTS, OPTIONAL_TIMEOUT,
     RATINGS_TIMEOUT,
@@ -19,6 +19,7 @@ use kedge_fetch::{
 };
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use tokio::sync::Mutex;
 
 /// The requirements of a scan besides its scopes.
 #[derive(Clone, Copy, Default)]
@@ -29,8 +30,6 @@ pub(crate) struct Demand {
     pub(crate) allows_lookup: bool,
     /// See [`Options::accepts_ubuntu_summary`].
     pub(crate) accepts_ubuntu_summary: bool,
-    /// Whether the daily release of a public copy may be too old.
-    pub(crate) needs_latest: bool,
 }
 
 type Select<'a> = dyn Fn(&OnDemand, &mut Options, Option<&Dataset>) -> bool + Sync + 'a;
@@ -49,6 +48,8 @@ pub(crate) struct OnDemandDatabase<'a> {
     /// The feeds to use although they are disabled by default.
     enabled: &'a [String],
     opened: Timestamp,
+    /// See [`OnDemand::failed`].
+    failed: Mutex<BTreeSet<String>>,
 }
 
 impl<'a> OnDemandDatabase<'a> {
@@ -58,7 +59,13 @@ impl<'a> OnDemandDatabase<'a> {
         mirror: &'a MirrorFlags,
         enabled: &'a [String],
     ) -> Result<Self, Failure> {
-        Ok(Self { store: database.store()?, mirror, enabled, opened: text::now() })
+        Ok(Self {
+            store: database.store()?,
+            mirror,
+            enabled,
+            opened: text::now(),
+            failed: Mutex::default(),
+        })
     }
 
     /// Makes the next scan check its feeds for updates.
@@ -135,6 +142,31 @@ impl<'a> OnDemandDatabase<'a> {
         Ok(fetch(NvdSelection::Years(years)).await?.dataset)
     }
 
+    /// Adds NVD's own changes to data that is from before `time`, as its public copy can be. If the
+    /// database has only some years, this concerns the years of `cves`.
+    pub(crate) async fn add_latest(
+        &self,
+        session: &Session,
+        cves: &BTreeSet<String>,
+        time: Timestamp,
+    ) -> Result<Arc<Dataset>, Failure> {
+        let outdated =
+            |dataset: &Dataset| stored_nvd(dataset, cves).filter(|(_, fetched)| *fetched < time);
+        let select = |state: &OnDemand, options: &mut Options, current: Option<&Dataset>| {
+            options.optional_timeout = Some(RATINGS_TIMEOUT);
+            current.and_then(outdated).is_some_and(|(part, _)| state.select_latest(options, part))
+        };
+        let dataset = self.update(session, Demand::default(), &select).await?.dataset;
+
+        if let Some((_, fetched)) = outdated(&dataset) {
+            session.ui.warn(&format!(
+                "NVD's changes since {fetched} are not available, so newer CVEs and ratings may be \
+                 missing; to fail in this case, pass --max-db-age 6h"
+            ));
+        }
+        Ok(dataset)
+    }
+
     /// Runs a sync with the options that `select` sets, unless it returns false.
     async fn update(
         &self,
@@ -144,11 +176,12 @@ impl<'a> OnDemandDatabase<'a> {
     ) -> Result<Update, Failure> {
         let unchanged = |dataset| Ok(Update { dataset, nvd: None });
         let mut options = self.mirror.options(&self.store)?;
-        if self.mirror.allows_third_parties() && !demand.needs_latest {
+        if self.mirror.allows_third_parties() {
             options.public_copy = PublicCopyUse::InsteadOfPublisher;
         }
 
         let _incoming = Incoming(options.output.clone());
+        let mut failed = self.failed.lock().await;
         let mut lock = None;
         // Check again after taking the lock: another scan may have fetched the same data meanwhile.
         let (mut state, current) = loop {
@@ -157,6 +190,7 @@ impl<'a> OnDemandDatabase<'a> {
                 return unchanged(Arc::clone(updated));
             }
             let mut state = state.unwrap_or_default();
+            state.failed.clone_from(&failed);
             if demand.is_gated {
                 state.recheck_incomplete(self.opened);
             }
@@ -184,6 +218,7 @@ impl<'a> OnDemandDatabase<'a> {
             self.store.install(dataset.manifest(), &options.output, true).map_err(store_failure)?;
         }
         state.record(&options, &outcome);
+        failed.clone_from(&state.failed);
         self.store.set_on_demand(Some(&state)).map_err(store_failure)?;
         let empty = || store_failure(StoreError::Empty { path: self.store.dir().to_owned() });
         let dataset = outcome.dataset.or(current).ok_or_else(empty)?;
@@ -200,6 +235,20 @@ impl<'a> OnDemandDatabase<'a> {
         let store = self.store.clone();
         tokio::task::spawn_blocking(move || store.lock_updates(true)).await.unwrap_or(Err(busy))
     }
+}
+
+/// Returns the stored part of NVD that a scan with these CVEs uses, and the time of its oldest data.
+fn stored_nvd(dataset: &Dataset, cves: &BTreeSet<String>) -> Option<(NvdSelection, Timestamp)> {
+    if let Some(fetched) = dataset.coverage(&Scope::Cpe) {
+        return Some((NvdSelection::All, fetched));
+    }
+
+    let stored = |year: &u16| dataset.manifest().input("nvd", &nvd_document(*year));
+    let mut years: BTreeSet<u16> = cves.iter().filter_map(|cve| nvd_year(cve)).collect();
+    years.retain(|year| stored(year).is_some());
+
+    let fetched = years.iter().filter_map(stored).map(|input| input.fetched).min()?;
+    Some((NvdSelection::Years(years), fetched))
 }
 
 /// Names the hosts before they are contacted, and warns about long downloads.

@@ -40,6 +40,7 @@ pub(super) fn flags(platforms: &[String]) -> Result<TargetFlags, Failure> {
         secrets: true,
         file_list: true,
         package_files: false,
+        on_pull: None,
         partial_pull: false,
         cache: CacheFlags::OFF,
         registry: RegistryFlags::DEFAULT,

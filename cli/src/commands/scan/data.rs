@@ -13,7 +13,8 @@ use kedge_artifact::finding::Matches;
 use kedge_artifact::sbom::Sbom;
 use kedge_assess::Finder;
 use kedge_feeds::dataset::Dataset;
-use kedge_fetch::shared::{RemoteDataset, SharedCopy};
+use kedge_fetch::shared::{Prefetched, RemoteDataset};
+use kedge_layers::manifest::ImageConfig;
 use kedge_matcher::{AdvisoryCache, MatchOptions, needed_scopes};
 use kedge_policy::Policy;
 use std::collections::BTreeSet;
@@ -26,7 +27,7 @@ pub(super) enum Data<'a> {
     Fixed(Arc<Dataset>),
     OnDemand(OnDemandDatabase<'a>),
     /// A shared copy that is read for this scan only, without a local database.
-    Shared(Box<dyn SharedCopy>),
+    Shared(Box<Prefetched>),
 }
 
 /// The inputs of a scan that determine which data it needs.
@@ -47,15 +48,39 @@ impl Query<'_> {
         bases.chain(self.baseline).chain([&self.content.sbom])
     }
 
+    pub(super) const fn criteria(&self) -> Criteria<'_> {
+        Criteria { args: self.args, ignored: self.ignored, policy: self.policy }
+    }
+
+    pub(super) fn scopes(&self) -> BTreeSet<Scope> {
+        self.sboms().flat_map(|sbom| needed_scopes(sbom, self.options)).collect()
+    }
+}
+
+/// The part of a [`Query`] that is known before the target is read.
+#[derive(Clone, Copy)]
+pub(super) struct Criteria<'a> {
+    pub(super) args: &'a ScanArgs,
+    pub(super) ignored: &'a [IgnoreFile],
+    pub(super) policy: Option<&'a Policy>,
+}
+
+impl Criteria<'_> {
     /// Returns true if the result may depend on whether a vendor plans a fix.
-    pub(super) fn reads_fix_states(&self) -> bool {
+    pub(super) fn reads_fix_states(self) -> bool {
         self.policy.is_some()
             || !self.args.ignore_states.is_empty()
             || self.ignored.iter().any(IgnoreFile::reads_fix_states)
     }
 
-    pub(super) fn scopes(&self) -> BTreeSet<Scope> {
-        self.sboms().flat_map(|sbom| needed_scopes(sbom, self.options)).collect()
+    pub(super) fn demand(self) -> Demand {
+        let has_gate = self.args.has_feed_gate() || self.policy.is_some();
+
+        Demand {
+            is_gated: has_gate || self.args.fetch_nvd || !self.args.severity.is_empty(),
+            allows_lookup: !self.args.no_cve_lookup,
+            accepts_ubuntu_summary: !self.reads_fix_states(),
+        }
     }
 }
 
@@ -114,7 +139,7 @@ impl<'a> Data<'a> {
         if !is_offline(args.offline) && !args.database.is_fixed()? {
             let registry = &args.target_flags.registry;
             return match args.shared.open(session, &args.mirror.network()?, registry)? {
-                Some(copy) => Ok(Self::Shared(copy)),
+                Some(copy) => Ok(Self::Shared(Box::new(Prefetched::new(copy)))),
                 None => on_demand(args).map(Self::OnDemand),
             };
         }
@@ -154,6 +179,22 @@ impl<'a> Data<'a> {
             }
         };
         Ok(dataset.and_then(|dataset| dataset.trusted_root().map(str::to_owned)))
+    }
+
+    /// Downloads data for an image whose layers are still being pulled.
+    pub(super) async fn prefetch(
+        &self,
+        session: &Session,
+        criteria: Criteria<'_>,
+        config: &ImageConfig,
+    ) {
+        match self {
+            Self::Fixed(_) => {}
+            Self::Shared(copy) => copy.prefetch().await,
+            Self::OnDemand(database) => {
+                super::on_demand::prefetch(session, database, criteria, config).await
+            }
+        }
     }
 
     pub(super) async fn find(

@@ -83,7 +83,7 @@ impl Gaps {
 pub(super) fn of_query(query: &Query<'_>, matches: &Matches, dataset: &Dataset) -> Vec<Problem> {
     let Query { args, content, .. } = *query;
     let mut gaps = Vec::new();
-    if query.reads_fix_states() {
+    if query.criteria().reads_fix_states() {
         gaps.extend(fix_states_missing(matches, dataset));
     }
     if args.fail_on_kev && dataset.kev_entries().is_empty() {

@@ -1,7 +1,7 @@
 //! `kedgectl scan`: finds the vulnerabilities of a target, without a node.
 //!
 //! `target` turns the argument into an SBOM, and `signatures` verifies the attachments of an image.
-//! `data` provides the vulnerability database, which `on_demand` fills.
+//! `data` provides the vulnerability database, which `on_demand` fills, starting with a `forecast`.
 //!
 //! After matching, VEX documents (`vex`), ignore files (`ignore`, `grype`), a `node` and flags
 //! (`waivers`) move findings to the suppressed list. So does `changes`, for the findings that the
@@ -19,6 +19,7 @@ pub(crate) mod cache;
 mod changes;
 mod data;
 pub(crate) mod document;
+mod forecast;
 mod gap_identity;
 mod gaps;
 mod gate;
@@ -68,7 +69,7 @@ use signatures::Signers;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
-use target::{Content, TargetFlags};
+use target::{Content, ResolvedTarget, TargetFlags};
 use waivers::ScanWaivers;
 
 /// Data older than this gets a warning: the largest feeds change daily.
@@ -97,7 +98,8 @@ pub(crate) async fn run(session: &Session, mut args: ScanArgs) -> Result<Exit, F
         if signers.need_public_root() { data.trusted_root(session, &args).await? } else { None };
     let trust = signers.trust(root.as_deref())?;
 
-    let mut content = args.open(session, &args.target, located, &args.target_flags).await?;
+    let criteria = data::Criteria { args: &args, ignored: &ignored, policy: policy.as_ref() };
+    let mut content = read_target(session, located, &data, criteria).await?;
     let registry = &args.target_flags.registry;
     let attached_vex =
         signatures::apply(session, trust.as_ref(), policy.as_ref(), registry, &mut content).await?;
@@ -139,6 +141,31 @@ pub(crate) async fn run(session: &Session, mut args: ScanArgs) -> Result<Exit, F
         policy: policy.as_ref(),
     };
     conclude(session, &query, baseline.as_ref(), advisories, matches).await
+}
+
+/// Reads the target. If that needs a pull, data is downloaded at the same time.
+async fn read_target(
+    session: &Session,
+    located: ResolvedTarget,
+    data: &data::Data<'_>,
+    criteria: data::Criteria<'_>,
+) -> Result<Content, Failure> {
+    let args = criteria.args;
+    let (sender, mut pulls) = tokio::sync::mpsc::channel(1);
+    let flags = TargetFlags { on_pull: Some(sender), ..args.target_flags.clone() };
+    let mut reading = Box::pin(args.open(session, &args.target, located, &flags));
+
+    let config = tokio::select! {
+        biased;
+        Some(config) = pulls.recv() => config,
+        content = &mut reading => return content,
+    };
+
+    let prefetch = async {
+        data.prefetch(session, criteria, &config).await;
+        Ok(())
+    };
+    tokio::try_join!(reading, prefetch).map(|(content, ())| content)
 }
 
 /// Applies the waivers and the policy to the matches, writes the result and applies the gates.

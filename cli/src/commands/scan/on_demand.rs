@@ -1,21 +1,23 @@
 //! Fetches the data for a scan in steps. Each step runs only if the result so far depends on it
 //! (docs/decisions/041-first-scan.md).
 
-use super::data::{Advisories, Query};
+use super::ScanArgs;
+use super::data::{Advisories, Criteria, Query};
 use super::waivers::ScanWaivers;
-use crate::Session;
 use crate::commands::db::{Demand, OnDemandDatabase};
 use crate::exit::Failure;
+use crate::{Session, text};
 use kedge_artifact::advisory::{AdvisorySource, Scope};
-use kedge_artifact::finding::Matches;
-use kedge_artifact::package::{Package, PackageDetails, PackageKind};
+use kedge_artifact::finding::{Finding, Matches};
 use kedge_artifact::problem::Problem;
 use kedge_feeds::SOURCES;
 use kedge_feeds::dataset::Dataset;
 use kedge_feeds::source::GO_ADVISORIES;
 use kedge_fetch::OnDemand;
-use kedge_fetch::limits::{ON_DEMAND_INTERVAL_MS, PUBLIC_COPY_AGE_MS};
-use kedge_matcher::{NVD_DATA_MISSING, has_fips_builds, lacks_rating};
+use kedge_fetch::limits::ON_DEMAND_INTERVAL_MS;
+use kedge_layers::manifest::ImageConfig;
+use kedge_matcher::{NVD_DATA_MISSING, has_fips_builds, lacks_rating, needs_nvd};
+use kedge_policy::Policy;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -38,9 +40,8 @@ pub(super) async fn find(
     let waits_for_nvd = demand.is_gated || query.args.mirror.allows_third_parties();
 
     // If the need is certain, NVD is downloaded together with the other feeds.
-    if query.args.fetch_nvd
-        || query.policy.is_some_and(|it| it.document().needs_cvss())
-        || waits_for_nvd && query.content.sbom.packages.iter().any(needs_nvd)
+    if requests_nvd(query.args, query.policy)
+        || waits_for_nvd && needs_nvd(&query.content.sbom, query.options)
     {
         scopes.insert(Scope::Cpe);
     }
@@ -65,6 +66,10 @@ pub(super) async fn find(
         }
     }
 
+    if let Some(age_ms) = nvd_age_max_ms(query, &draft.matches) {
+        draft.update(database.add_latest(session, &cves, text::now().plus_ms(-age_ms)).await?);
+    }
+
     let needs_go = demand.is_gated && draft.lacks_go_advisories(&scopes);
     if needs_go || needs_more_ratings(query, &draft.matches) {
         scopes.extend(rating_scopes());
@@ -80,28 +85,48 @@ pub(super) async fn find(
     Ok((draft.advisories, draft.matches))
 }
 
-/// Returns true for a program that no other feed can cover.
-fn needs_nvd(package: &Package) -> bool {
-    let has_cpe =
-        matches!(&package.details, PackageDetails::Program { cpes, .. } if !cpes.is_empty());
-    package.kind == PackageKind::Binary
-        && has_cpe
-        && package.owned_by.is_none()
-        && !package.development
+/// Fetches the data that an image will probably need, while its layers are pulled.
+pub(super) async fn prefetch(
+    session: &Session,
+    database: &OnDemandDatabase<'_>,
+    criteria: Criteria<'_>,
+    config: &ImageConfig,
+) {
+    let demand = criteria.demand();
+    let mut scopes = super::forecast::likely_scopes(config);
+
+    // A guess does not justify the minutes that NVD's own host takes.
+    if !criteria.args.mirror.allows_third_parties() {
+        scopes.remove(&Scope::Cpe);
+    }
+    scopes.extend(requests_nvd(criteria.args, criteria.policy).then_some(Scope::Cpe));
+
+    if !scopes.is_empty() {
+        // `find` reports the error if the scan needs this data.
+        let _ = database.get(session, &scopes, demand).await;
+    }
+}
+
+fn requests_nvd(args: &ScanArgs, policy: Option<&Policy>) -> bool {
+    args.fetch_nvd || policy.is_some_and(|it| it.document().needs_cvss())
 }
 
 fn demand(query: &Query<'_>) -> Demand {
-    let args = query.args;
-    let has_gate = args.has_feed_gate() || query.policy.is_some();
+    let mut demand = query.criteria().demand();
+    demand.accepts_ubuntu_summary &= !query.sboms().any(has_fips_builds);
+    demand
+}
 
-    Demand {
-        is_gated: has_gate || args.fetch_nvd || !args.severity.is_empty(),
-        needs_latest: args.max_db_age.is_some_and(|age| {
-            age.as_millis() <= (PUBLIC_COPY_AGE_MS + ON_DEMAND_INTERVAL_MS) as u128
-        }),
-        allows_lookup: !args.no_cve_lookup,
-        accepts_ubuntu_summary: !query.reads_fix_states() && !query.sboms().any(has_fips_builds),
-    }
+/// Returns the age up to which NVD's data suffices, or `None` if newer data cannot change the exit code.
+fn nvd_age_max_ms(query: &Query<'_>, matches: &Matches) -> Option<i64> {
+    let has_failed = || {
+        let gate = query.args.fail_on.zip(gated_findings(query, matches));
+        gate.is_some_and(|(least, findings)| findings.iter().any(|it| it.severity >= least))
+    };
+    let of_gate = (demand(query).is_gated && !has_failed()).then_some(ON_DEMAND_INTERVAL_MS);
+    let of_flag = query.args.max_db_age.and_then(|age| i64::try_from(age.as_millis()).ok());
+
+    of_gate.into_iter().chain(of_flag).min()
 }
 
 impl<'a> Draft<'a> {
@@ -159,25 +184,32 @@ fn rating_scopes() -> impl Iterator<Item = Scope> {
 /// Returns true if a rating from [`rating_scopes`] could change the exit code, or an output that
 /// depends on every severity.
 fn needs_more_ratings(query: &Query<'_>, matches: &Matches) -> bool {
-    let Query { args, content, ignored, policy, .. } = *query;
     if !demand(query).is_gated || !matches.findings.iter().any(lacks_rating) {
         return false;
     }
+    let Some(findings) = gated_findings(query, matches) else { return true };
+
+    let passes = |least| findings.iter().all(|finding| finding.severity < least);
+    query.args.fail_on.is_some_and(passes) && findings.iter().any(lacks_rating)
+}
+
+/// Returns the findings that count for `--fail-on`, or `None` if the result needs all data even if
+/// these fail the gate.
+fn gated_findings(query: &Query<'_>, matches: &Matches) -> Option<Vec<Finding>> {
+    let Query { args, content, ignored, policy, .. } = *query;
     if policy.is_some() || args.fetch_nvd || args.wants_plan() || !args.severity.is_empty() {
-        return true;
+        return None;
     }
 
     // The findings that would fail the gate may all be in the baseline, or waived on the node.
     if args.baseline.is_some() || args.use_node {
-        return true;
+        return None;
     }
 
     let mut matches = matches.clone();
     ScanWaivers { files: ignored, args, of_node: None, baseline: None }
         .suppress(&content.sbom, &mut matches);
-
-    let passes = |least| matches.findings.iter().all(|finding| finding.severity < least);
-    args.fail_on.is_some_and(passes) && matches.findings.iter().any(lacks_rating)
+    Some(matches.findings)
 }
 
 /// Returns a gap if an offline scan needs ratings that no earlier scan has fetched.

@@ -3,10 +3,12 @@
 use crate::text;
 use crate::ui::Stage;
 use kedge_artifact::sbom::Sbom;
+use kedge_layers::manifest::ImageConfig;
 use kedge_source::{Progress, ProgressSink, TargetAnalysis};
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
+use tokio::sync::mpsc::Sender;
 
 pub(super) fn layers(analysis: &TargetAnalysis) -> String {
     if analysis.analysis.sbom.target.layers.is_empty() {
@@ -64,5 +66,21 @@ pub(super) fn sink(stage: &Arc<Stage>) -> ProgressSink {
             | Progress::LayerStarted { .. }
             | Progress::LayerDone { .. } => {}
         }
+    })
+}
+
+/// Extends a sink, so that it sends the image's configuration once a layer is not in the cache.
+pub(super) fn notifying(
+    sink: ProgressSink,
+    listener: Arc<OnceLock<(Sender<ImageConfig>, ImageConfig)>>,
+) -> ProgressSink {
+    Arc::new(move |progress| {
+        if let Progress::LayerStarted { .. } = progress
+            && let Some((sender, config)) = listener.get()
+            && let Ok(permit) = sender.try_reserve()
+        {
+            permit.send(config.clone());
+        }
+        sink(progress);
     })
 }

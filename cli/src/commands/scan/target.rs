@@ -2,7 +2,7 @@
 
 use super::cache::CacheFlags;
 pub(crate) use super::progress::packages;
-use super::progress::{layers, sink};
+use super::progress::{layers, notifying, sink};
 use super::registry::RegistryFlags;
 use crate::commands::classifiers::ClassifierFlags;
 use crate::environment;
@@ -19,14 +19,16 @@ use kedge_catalogers::{Choice, SelectedReader, Selection, evidence};
 use kedge_layers::excluded::Excluded;
 use kedge_layers::extras::{ExtrasOptions, ExtrasSpec};
 use kedge_layers::layer::Limits;
+use kedge_layers::manifest::ImageConfig;
 use kedge_sbom::{Document, DocumentInfo, SbomError};
 use kedge_source::{
-    AnalyzeOptions, DirectorySource, DockerArchiveSource, Engine, ImageSource, RegistrySource,
-    TargetAnalysis, TargetSpec, open_local,
+    AnalyzeOptions, DirectorySource, DockerArchiveSource, Engine, ImageSource, PreparedTarget,
+    RegistrySource, TargetAnalysis, TargetSpec, open_local,
 };
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
+use tokio::sync::mpsc::Sender;
 
 /// The problem code for a single file that no cataloger reads.
 pub(crate) const NOT_RECOGNIZED: &str = "file_not_recognized";
@@ -56,6 +58,9 @@ pub(crate) struct TargetFlags {
     /// Whether to verify files against their packages' checksums; set if a policy needs it
     #[arg(skip)]
     pub(crate) package_files: bool,
+    /// Receives the image's configuration when the download of its layers starts
+    #[arg(skip)]
+    pub(crate) on_pull: Option<Sender<ImageConfig>>,
     /// Pull only the needed files from layers with a table of contents (eStargz, zstd:chunked).
     /// Files missing from that table are not scanned, so use this only for trusted images
     #[arg(long)]
@@ -398,8 +403,17 @@ async fn analyze(
         },
         ..AnalyzeOptions::default()
     };
-    let result = kedge_source::analyze(source, flags.cache.open(), options, sink(&stage)).await;
-    let analysis = result?;
+
+    let listener = Arc::new(OnceLock::new());
+    let progress = notifying(sink(&stage), Arc::clone(&listener));
+    let prepared = PreparedTarget::read(source, flags.cache.open(), options, progress).await?;
+    if let TargetSpec::Registry(_) = spec
+        && let Some((sender, config)) = flags.on_pull.clone().zip(prepared.image_config())
+    {
+        listener.get_or_init(|| (sender, config.clone()));
+    }
+    let analysis = prepared.analyze().await?;
+
     // The progress sink holds only weak references to the stage. If the sink is using the stage at
     // this moment, the bar is cleared when the sink drops its reference.
     if let Ok(stage) = Arc::try_unwrap(stage) {

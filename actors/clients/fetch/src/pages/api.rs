@@ -17,32 +17,32 @@ const BODHI_RELEASES: &str = "&releases=__current__&releases=__pending__";
 const BODHI_OBSOLETE: &str = "&active_releases=true";
 
 /// A range of modification times.
-pub(super) type Window = (Timestamp, Timestamp);
+pub(crate) type Window = (Timestamp, Timestamp);
 
 /// The request for one page.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct PageRequest {
+pub(crate) struct PageRequest {
     /// Path and query, relative to the base URL.
-    pub(super) path: String,
+    pub(crate) path: String,
     /// The POST body; `None` for GET.
-    pub(super) post: Option<String>,
+    pub(crate) post: Option<String>,
 }
 
 /// A parsed page.
 #[derive(Debug)]
-pub(super) struct PageResponse {
-    pub(super) records: Vec<Record>,
+pub(crate) struct PageResponse {
+    pub(crate) records: Vec<Record>,
     /// The cursor of the next page; `None` for the last page.
-    pub(super) next: Option<String>,
+    pub(crate) next: Option<String>,
 }
 
 #[derive(Debug)]
-pub(super) struct Record {
+pub(crate) struct Record {
     /// The member name in the archive.
-    pub(super) name: String,
+    pub(crate) name: String,
     /// A response that contains only this record.
-    pub(super) bytes: Vec<u8>,
-    changed: Option<Timestamp>,
+    pub(crate) bytes: Vec<u8>,
+    pub(crate) changed: Option<Timestamp>,
 }
 
 impl Record {
@@ -55,7 +55,7 @@ impl Record {
 impl PageResponse {
     /// Returns true if a record predates the requested window, which means that the server ignored
     /// the query.
-    pub(super) fn is_older_than(&self, (begin, _): Window) -> bool {
+    pub(crate) fn is_older_than(&self, (begin, _): Window) -> bool {
         self.records.iter().any(|record| record.changed.is_some_and(|changed| changed < begin))
     }
 }
@@ -68,7 +68,7 @@ pub(crate) const fn path(paging: Paging) -> &'static str {
 }
 
 /// Returns the cursor of the first page.
-pub(super) const fn first(paging: Paging) -> &'static str {
+pub(crate) const fn first(paging: Paging) -> &'static str {
     match paging {
         Paging::Nvd { .. } => "0",
         Paging::Bodhi { .. } => "1",
@@ -77,7 +77,7 @@ pub(super) const fn first(paging: Paging) -> &'static str {
 }
 
 /// Builds the request for a page of all records, or of those that changed in `window`.
-pub(super) fn page_request(paging: Paging, cursor: &str, window: Option<Window>) -> PageRequest {
+pub(crate) fn page_request(paging: Paging, cursor: &str, window: Option<Window>) -> PageRequest {
     let seconds = |time: Timestamp| Timestamp(time.0.div_euclid(1000) * 1000).to_string();
     let window = window.map(|(begin, end)| (seconds(begin), seconds(end)));
     let query = match paging {
@@ -112,7 +112,7 @@ pub(super) fn page_request(paging: Paging, cursor: &str, window: Option<Window>)
 
 /// Splits a time span into windows that the API accepts (120 days for NVD). Returns `None` if there
 /// are so many that a full download is cheaper.
-pub(super) fn windows(paging: Paging, since: Timestamp, now: Timestamp) -> Option<Vec<Window>> {
+pub(crate) fn windows(paging: Paging, since: Timestamp, now: Timestamp) -> Option<Vec<Window>> {
     if let Paging::GitHub { .. } = paging {
         // GitHub's query has only a start time.
         return Some(vec![(since, now)]);
@@ -216,7 +216,7 @@ fn broken(error: serde_json::Error) -> String {
 }
 
 /// Parses the response for `cursor`. Fails if it is malformed or is for a different page.
-pub(super) fn read(paging: Paging, cursor: &str, bytes: &[u8]) -> Result<PageResponse, String> {
+pub(crate) fn read(paging: Paging, cursor: &str, bytes: &[u8]) -> Result<PageResponse, String> {
     if is_page(bytes) {
         return Err("server returned a web page instead of the document".into());
     }

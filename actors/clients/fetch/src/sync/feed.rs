@@ -1,11 +1,11 @@
 //! The sync of one feed.
 
 use super::segment::{self, Job};
+use super::sources::Route;
 use super::{FeedSync, SyncError, stopped};
 use crate::fetcher::{self, FetchResult, Request};
 use crate::http::{Http, RequestStats};
-use crate::limits::{PARALLEL, PUBLIC_COPY_TIMEOUT};
-use crate::location::Location;
+use crate::limits::{PARALLEL, PUBLIC_COPY_TIMEOUT, RATINGS_TIMEOUT};
 use crate::outcome::{
     DocumentResult, DocumentState, DriverResult, DriverState, FeedProgress, Stage,
 };
@@ -70,25 +70,28 @@ impl FeedSync {
         })
     }
 
-    /// Fetches a feed from its `public_copy`, or else from its publisher.
     pub(super) async fn fetch(
         &self,
         source: &'static Source,
-        public_copy: Option<Location>,
+        route: Route,
     ) -> Result<FetchedDocuments, SyncError> {
-        let is_copy = public_copy.is_some();
+        let is_copy = matches!(route, Route::PublicCopy(_));
         let old = self.intact_entries(source).await?;
         let cache = self
             .cache
             .driver(source.name)
             .map_err(|error| format!("failed to open the download cache: {error}"));
         let (cache, http) = match (cache, Http::new(&self.options, source)) {
-            (Ok(cache), Ok(http)) if is_copy => {
-                (cache, Arc::new(http.with_timeout(PUBLIC_COPY_TIMEOUT)))
-            }
-            (Ok(cache), Ok(http)) => (cache, Arc::new(http)),
+            (Ok(cache), Ok(http)) => (cache, http),
             (Err(reason), _) | (_, Err(reason)) => return Ok(Err(reason)),
         };
+
+        let (base, http) = match &route {
+            Route::PublicCopy(copy) => (copy.clone(), http.with_timeout(PUBLIC_COPY_TIMEOUT)),
+            Route::Publisher => (self.options.base(source), http),
+            Route::LatestChanges => (self.options.base(source), http.with_timeout(RATINGS_TIMEOUT)),
+        };
+        let http = Arc::new(http);
         if let Some((_, clients)) = self.state.lock().progress.get_mut(source.name) {
             clients.push(Arc::clone(&http));
         }
@@ -100,7 +103,7 @@ impl FeedSync {
         let is_complete = previous.len() == old.len()
             && self.state.lock().missing.iter().all(|missing| missing.driver != source.name);
         let site = Site {
-            base: public_copy.unwrap_or_else(|| self.options.base(source)),
+            base,
             previous: &previous,
             stored: &stored,
             is_complete,
@@ -108,10 +111,10 @@ impl FeedSync {
             ..Site::new(&self.options, source, &http, &cache)
         };
 
-        let listed = if is_copy {
-            fetcher::copy_requests(&site).await
-        } else {
-            fetcher::requests(&site).await
+        let listed = match route {
+            Route::PublicCopy(_) => fetcher::copy_requests(&site).await,
+            Route::Publisher => fetcher::requests(&site).await,
+            Route::LatestChanges => fetcher::latest_requests(&site).await,
         };
         let mut requests = match listed {
             Ok(requests) if is_copy && requests.is_empty() => return Ok(Ok(Vec::new())),

@@ -2,7 +2,8 @@
 
 use super::SyncError;
 use crate::cache::{DriverCache, digest_of};
-use crate::content::{Base, Content};
+use crate::content::{Base, Content, id_of};
+use crate::early::ParsedArchive;
 use crate::file::{open_segment, segment_name};
 use crate::guard::{check_copy, check_shrinkage, guarded};
 use crate::options::Options;
@@ -66,12 +67,14 @@ impl Job {
     }
 
     /// Builds the segment, or returns why the document is unusable.
-    pub(super) fn run(self) -> Result<Result<BuiltSegment, String>, SyncError> {
+    pub(super) fn run(mut self) -> Result<Result<BuiltSegment, String>, SyncError> {
         if let Some(old) = self.unchanged() {
             let (entry, state) = (self.refreshed(old), DocumentState::Unchanged);
             return Ok(Ok(BuiltSegment { entry, state, problems: Vec::new() }));
         }
-        let built = match guarded(|| self.parse()).flatten() {
+
+        let early = self.content.parsed.take();
+        let built = match guarded(|| self.parse(early)).flatten() {
             Ok(parsed) => self.build(parsed)?,
             Err(reason) => Err(reason),
         };
@@ -134,9 +137,13 @@ impl Job {
         Ok(BufReader::with_capacity(64 << 10, StoppableFile { file, is_stopped: &self.is_stopped }))
     }
 
-    fn parse(&self) -> Result<ParsedDocument, String> {
+    fn parse(&self, early: Option<Box<ParsedArchive>>) -> Result<ParsedDocument, String> {
         let (source, content) = (self.source, &self.content);
-        let mut part = PartBuilder::new(Origin::of_segment(source.name, &self.document));
+        let (mut part, early_report) = match early {
+            Some(archive) => (archive.part, Some(archive.report)),
+            None => (PartBuilder::new(Origin::of_segment(source.name, &self.document)), None),
+        };
+
         let mut removed: HashSet<String> = content.removed.iter().cloned().collect();
         let mut report = Report::default();
         if let Some(changes) = &content.changes {
@@ -149,6 +156,11 @@ impl Job {
             let parsed =
                 parse_changes(source, document, &mut self.input(File::open(changes))?, &mut add);
             report = parsed.map_err(|error| error.to_string())?;
+        }
+
+        if let Some(whole) = early_report {
+            add_report(&mut report, whole);
+            return Ok(ParsedDocument { part, removed, report });
         }
 
         let files = match &content.base {
@@ -174,14 +186,12 @@ impl Job {
                 parse(source, &self.document, &mut input, &mut add)
             };
 
-            let mut whole = parsed.map_err(|error| error.to_string())?;
+            let whole = parsed.map_err(|error| error.to_string())?;
             if let Some(checksum) = checksum {
                 check_copy(whole.copy.as_ref(), checksum, content.changed_until)?;
             }
 
-            report.skipped += whole.skipped;
-            report.statements.add(&whole.statements);
-            report.problems.append(&mut whole.problems);
+            add_report(&mut report, whole);
         }
         Ok(ParsedDocument { part, removed, report })
     }
@@ -193,6 +203,10 @@ impl Job {
         let (base, skipped) = (base.transpose()?, report.skipped as u64);
         let written = write(&self.options.output, |out| {
             let mut builder = GenerationBuilder::new(out)?;
+            if self.options.is_for_scan() {
+                builder.compress_quickly();
+            }
+
             match &base {
                 Some(base) => builder.commit_update(base, part, &removed, skipped)?,
                 None => builder.commit(part, skipped)?,
@@ -247,9 +261,10 @@ impl Job {
     }
 }
 
-fn id_of(item: &Item) -> Option<String> {
-    let Item::Advisory(advisory) = item else { return None };
-    Some(advisory.vulnerability.id.to_ascii_uppercase())
+fn add_report(sum: &mut Report, mut report: Report) {
+    sum.skipped += report.skipped;
+    sum.statements.add(&report.statements);
+    sum.problems.append(&mut report.problems);
 }
 
 /// A file that fails to read once the sync has stopped. A parser may otherwise run for minutes.

@@ -3,12 +3,21 @@
 
 use super::feed::FetchedDocuments;
 use super::{FeedSync, SyncError};
+use crate::location::Location;
 use crate::nvd::copy::is_current;
 use crate::options::PublicCopyUse;
 use crate::outcome::{DocumentResult, DocumentState};
 use kedge_artifact::time::Timestamp;
 use kedge_feeds::Source;
 use kedge_feeds::dataset::MissingInput;
+
+/// Where one attempt reads a feed.
+pub(super) enum Route {
+    PublicCopy(Location),
+    Publisher,
+    /// The publisher, with short timeouts, after a current copy has delivered every document.
+    LatestChanges,
+}
 
 impl FeedSync {
     pub(super) async fn fetch_in_order(
@@ -17,12 +26,12 @@ impl FeedSync {
         remarks: &mut Vec<String>,
     ) -> Result<FetchedDocuments, SyncError> {
         let Some(copy) = self.options.public_copy_of(source) else {
-            return self.fetch(source, None).await;
+            return self.fetch(source, Route::Publisher).await;
         };
 
-        let copied = self.fetch(source, Some(copy.clone())).await?;
+        let copied = self.fetch(source, Route::PublicCopy(copy.clone())).await?;
         if copied.as_ref().is_ok_and(Vec::is_empty) {
-            return self.fetch(source, None).await;
+            return self.fetch(source, Route::Publisher).await;
         }
 
         let fault = match first_failure(&copied) {
@@ -53,7 +62,9 @@ impl FeedSync {
         remarks.extend(fault.as_ref().map(|reason| format!("{reason}; using the publisher")));
         self.state.lock().notices.extend(remarks.iter().cloned());
 
-        let published = self.fetch(source, None).await?;
+        let is_optional = fault.is_none() && self.options.is_for_scan();
+        let route = if is_optional { Route::LatestChanges } else { Route::Publisher };
+        let published = self.fetch(source, route).await?;
         let is_absent = published
             .as_ref()
             .is_ok_and(|all| all.iter().all(|it| it.state == DocumentState::Absent));

@@ -10,8 +10,11 @@ use super::{damaged, segment::DatasetError};
 use crate::limits;
 use kedge_sha256::Sha256;
 
-/// zstd levels for heads, which matching decompresses constantly, and for texts.
-const LEVELS: [i32; 2] = [6, 6];
+/// zstd level for blocks that are replicated or published.
+pub(super) const LEVEL: i32 = 6;
+
+/// zstd level for blocks that a scan is waiting for.
+pub(super) const FAST_LEVEL: i32 = 1;
 
 /// Once the current block is large enough, each record starts a new block with a probability of 1
 /// in `RECORDS`.
@@ -92,8 +95,8 @@ pub(super) struct BlockWriter {
 }
 
 impl BlockWriter {
-    pub(super) fn new() -> std::io::Result<Self> {
-        let [heads, texts] = LEVELS.map(zstd::bulk::Compressor::new);
+    pub(super) fn new(level: i32) -> std::io::Result<Self> {
+        let [heads, texts] = [level; 2].map(zstd::bulk::Compressor::new);
         Ok(Self { heads: Vec::new(), texts: Vec::new(), records: 0, packers: [heads?, texts?] })
     }
 

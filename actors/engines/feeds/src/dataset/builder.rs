@@ -4,7 +4,7 @@
 //! invalid document leaves nothing in the output. Unchanged parts are copied block by block from
 //! the previous dataset.
 
-use super::block::{BlockEntry, BlockWriter};
+use super::block::{self, BlockEntry, BlockWriter};
 use super::format::{self, Directory, SECTIONS, Section, Span, Tail};
 use super::index::{self, Entry, IdKind, Place};
 use super::manifest::{self, Manifest, MissingInput};
@@ -45,6 +45,7 @@ pub enum BuildError {
 pub struct GenerationBuilder<W: Write> {
     out: W,
     length: u64,
+    pub(super) level: i32,
     blocks: Vec<BlockEntry>,
     packages: Vec<Entry>,
     ids: Vec<Entry>,
@@ -62,6 +63,7 @@ impl<W: Write> GenerationBuilder<W> {
         let mut builder = Self {
             out,
             length: 0,
+            level: block::LEVEL,
             blocks: Vec::new(),
             packages: Vec::new(),
             ids: Vec::new(),
@@ -76,6 +78,11 @@ impl<W: Write> GenerationBuilder<W> {
         Ok(builder)
     }
 
+    /// Makes the output larger, to save time.
+    pub const fn compress_quickly(&mut self) {
+        self.level = block::FAST_LEVEL;
+    }
+
     /// Writes a complete part. `skipped` is the number of records that the parser could not use.
     ///
     /// # Errors
@@ -88,7 +95,7 @@ impl<W: Write> GenerationBuilder<W> {
         self.epss.extend(part.epss);
         self.kev.append(&mut part.kev);
         self.ends.append(&mut part.ends);
-        let mut writer = BlockWriter::new()?;
+        let mut writer = BlockWriter::new(self.level)?;
         part.sorter.finish(&mut |key, bytes| {
             let broken = || BuildError::Encode("a sorted record is corrupt".into());
             let record = Record::read(bytes).ok_or_else(broken)?;
@@ -273,6 +280,7 @@ impl<W: Write> GenerationBuilder<W> {
             normalizer: NORMALIZER_VERSION,
             drivers: manifest::drivers(inputs),
             missing: self.missing.clone(),
+            summary: None,
         }
     }
 }

@@ -4,7 +4,7 @@
 use super::{DatasetError, NORMALIZER_VERSION, damaged};
 use crate::limits;
 use crate::skips::StatementCounts;
-use crate::source::{SOURCES, Source, nvd_document, nvd_year, single_release};
+use crate::source::{CONTENT_SETS, SOURCES, Source, nvd_document, nvd_year, single_release};
 use kedge_artifact::advisory::Scope;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::time::Timestamp;
@@ -104,7 +104,8 @@ impl DriverManifest {
 
     /// A file that its publisher has retired can still be downloaded, so its syncs succeed.
     fn frozen_warning(&self) -> Option<String> {
-        let modified = self.inputs.iter().filter_map(|input| input.modified).max()?;
+        let advisories = self.inputs.iter().filter(|input| input.document != CONTENT_SETS);
+        let modified = advisories.filter_map(|input| input.modified).max()?;
         let fetched = self.inputs.iter().map(|input| input.fetched).max()?;
         if !BUSY_FEEDS.contains(&self.name.as_str())
             || fetched <= modified.plus_ms(limits::FROZEN_MS)

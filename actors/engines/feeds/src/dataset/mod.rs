@@ -25,6 +25,7 @@ mod block;
 mod builder;
 mod cache;
 mod convert;
+mod deferred;
 mod difference;
 mod format;
 mod generation;
@@ -41,6 +42,7 @@ mod segment;
 mod short_names;
 mod sort;
 pub(crate) mod spool;
+mod summary;
 mod touched;
 mod update;
 
@@ -48,6 +50,7 @@ use kedge_artifact::advisory::{Advisory, Scope};
 use serde::{Deserialize, Serialize};
 
 pub use builder::{BuildError, GenerationBuilder};
+pub use deferred::DeferredEntry;
 pub use difference::{Change, Difference, RecordChange, difference};
 pub use format::{FORMAT_VERSION, header};
 pub use generation::{Dataset, Entry};
@@ -58,11 +61,12 @@ pub use part::{Origin, PartBuilder};
 pub use patch::{Piece, Plan, apply_difference, apply_patch, write_difference, write_patch};
 pub use search::{Group, Hit};
 pub use segment::{DatasetError, Segment};
+pub use summary::Summary;
 pub use touched::{ScoreFilter, touched};
 
 /// Version of the normalization logic. Increment it when the same input produces different records,
 /// so that unchanged inputs are parsed again.
-pub const NORMALIZER_VERSION: u32 = 13;
+pub const NORMALIZER_VERSION: u32 = 14;
 
 /// Name suffix of a part that contains the releases dropped by upstream.
 pub const RETIRED: &str = "#retired";
@@ -128,6 +132,12 @@ pub struct Part {
     pub skipped: u64,
     /// Row counts, sorted by scope.
     pub scopes: Vec<ScopeCount>,
+}
+
+impl Part {
+    const fn block_numbers(&self) -> std::ops::Range<u32> {
+        self.first_block..self.first_block.saturating_add(self.blocks)
+    }
 }
 
 /// Returns the index key of a package.

@@ -61,6 +61,7 @@ impl<W: Write> GenerationBuilder<W> {
             BuildError::NoSuchPart { driver, document }
         })?;
         let (first_block, sorter) = (self.block_number()?, std::mem::take(&mut changes.sorter));
+        let writer = BlockWriter::new(self.level)?;
         let mut merge = Merge {
             builder: self,
             part: &mut changes,
@@ -68,7 +69,7 @@ impl<W: Write> GenerationBuilder<W> {
             removed,
             unread: before.first_block..before.first_block.saturating_add(before.blocks),
             waiting: VecDeque::new(),
-            writer: BlockWriter::new()?,
+            writer,
             copy_of: None,
         };
         sorter.finish(&mut |key, bytes| {

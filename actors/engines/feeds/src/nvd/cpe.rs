@@ -12,6 +12,15 @@ pub(super) enum Field {
 }
 
 impl Field {
+    /// Reads a field without escapes.
+    fn of_plain(text: &str) -> Self {
+        match text {
+            "*" => Self::Any,
+            "-" => Self::None,
+            _ => Self::Text(text.to_ascii_lowercase()),
+        }
+    }
+
     /// Returns the value, or an empty string for `Any` and `None`.
     pub(super) fn text(&self) -> &str {
         match self {
@@ -97,6 +106,11 @@ impl Cpe {
 /// Splits at colons that are not escaped.
 fn fields(text: &str) -> Vec<Field> {
     let mut fields = Vec::with_capacity(FIELDS);
+    if text.is_ascii() && !text.contains('\\') {
+        fields.extend(text.split(':').map(Field::of_plain));
+        return fields;
+    }
+
     let mut field = String::new();
     let mut escaped = false;
     let mut quoted = false;
@@ -111,10 +125,10 @@ fn fields(text: &str) -> Vec<Field> {
                 quoted = true;
             }
             ':' => {
-                fields.push(match (field.as_str(), quoted) {
-                    ("*", false) => Field::Any,
-                    ("-", false) => Field::None,
-                    (text, _) => Field::Text(text.to_owned()),
+                fields.push(if quoted {
+                    Field::Text(field.clone())
+                } else {
+                    Field::of_plain(&field)
                 });
                 field.clear();
                 quoted = false;
