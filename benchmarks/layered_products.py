@@ -22,7 +22,7 @@ from typing import Any, NamedTuple
 
 import results_page
 
-COLUMNS = ("Streams", "Packages", "Own fix", "Other fix", "Gap", "Missed", "False alarms", "RHEL packages", "Changed")
+COLUMNS = ("Streams", "Inactive", "Packages", "Own fix", "Other fix", "Gap", "Missed", "False alarms", "RHEL packages", "Changed")
 BUILD = re.compile(r'"(\S+) is earlier than (\d+:[^"]+)"')
 
 
@@ -31,6 +31,7 @@ class Erratum(NamedTuple):
     cpes: set[str]
     cves: list[str]
     builds: dict[str, str]
+    issued: str
 
 
 def git(clone: Path, *arguments: str, text: str = "") -> str:
@@ -52,7 +53,8 @@ def read_errata(clone: Path) -> Iterator[Erratum]:
         # OVAL has no source packages, and names modules in separate tests.
         builds = {name: version for name, version in BUILD.findall(text) if "module" not in version}
         builds = {name: version for name, version in builds.items() if not re.search("^kernel|^kpatch|-debug", name)}
-        yield Erratum(Path(path).stem, cpes, [cve["CveID"] for cve in advisory.get("Cves", [])][:1], builds)
+        cves = [cve["CveID"] for cve in advisory.get("Cves", [])][:1]
+        yield Erratum(Path(path).stem, cpes, cves, builds, advisory["Issued"]["Date"])
 
 
 def rhel_cpe(major: str) -> str:
@@ -72,10 +74,19 @@ def vex(cve: str, errata: list[Erratum]) -> dict[str, Any]:
         {"full_product_name": {"product_id": cpe + url}, "product_reference": url, "relates_to_product_reference": cpe}
         for cpe, url in pairs
     ]
+    remediations = [
+        {
+            "category": "vendor_fix",
+            "date": f"{it.issued}T00:00:00Z",
+            "product_ids": [cpe + purl(*build) for cpe in sorted(it.cpes) for build in it.builds.items()],
+        }
+        for it in errata
+    ]
+    status = {"fixed": [cpe + url for cpe, url in pairs]}
     return {
         "document": {"aggregate_severity": {"text": "Important"}, "tracking": {"status": "final"}},
         "product_tree": {"branches": branches, "relationships": relationships},
-        "vulnerabilities": [{"cve": cve, "product_status": {"fixed": [cpe + url for cpe, url in pairs]}}],
+        "vulnerabilities": [{"cve": cve, "product_status": status, "remediations": remediations}],
     }
 
 
@@ -138,6 +149,7 @@ def measure(kedgectl: str, major: str, content_set: str, builds: dict[str, str],
     counts = Counter({"Streams": 1, "Packages": len(builds)})
     vulnerable = scan(kedgectl, major, [content_set], before(builds))
     patched = scan(kedgectl, major, [content_set], builds)
+    counts["Inactive"] = int("gap" in patched[content_set])
     for name, version in builds.items():
         fixes = vulnerable[name]
         outcome = "Own fix" if version in fixes else "Gap" if "gap" in fixes else "Other fix" if fixes else "Missed"

@@ -7,13 +7,14 @@ use kedge_artifact::advisory::{AdvisorySource, EndOfLife};
 use kedge_artifact::digest::Digest;
 use kedge_artifact::time::{DAY_MS, Timestamp};
 use kedge_feeds::dataset::Dataset;
+use kedge_feeds::source::CONTENT_SETS;
 use kedge_model::asset::StoredAsset;
 use kedge_policy::fingerprint::short_hash;
 use kedge_policy::{Policy, RequiredContext};
 use parking_lot::Mutex;
 use std::fmt::Write as _;
 
-/// The latest result of [`coverage_key`], with the ID and build time of its generation.
+/// The latest result of [`gaps_key`], with the ID and build time of its generation.
 #[derive(Default)]
 pub(super) struct CoverageKeyCache(Mutex<Option<(String, Timestamp, u64)>>);
 
@@ -28,10 +29,21 @@ impl CoverageKeyCache {
             return *key;
         }
 
-        let key = coverage_key(data);
+        let key = gaps_key(data);
         *cached = Some((manifest.generation.clone(), manifest.built, key));
         key
     }
+}
+
+/// Extends [`coverage_key`] with Red Hat's map of content sets. Verdicts have the gaps that depend
+/// on the map, but the findings table does not.
+fn gaps_key(data: &Dataset) -> u64 {
+    let key = coverage_key(data);
+    let Some(map) = data.manifest().input("rhel", CONTENT_SETS) else { return key };
+
+    // Unlike the document, its segment changes only with the records.
+    let content = map.segment.map_or_else(|| map.digest.clone(), |file| file.digest.to_string());
+    short_hash(&format!("{key} {content}"))
 }
 
 /// Identifies the properties of a generation that open or close gaps.
@@ -116,4 +128,25 @@ pub(super) fn exact_key(
     engine: &str,
 ) -> Digest {
     Digest::of(format!("{} {rules} {analysis} {generation} {engine}", policy.document).as_bytes())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use kedge_feeds::dataset::{GenerationBuilder, Origin, PartBuilder};
+
+    fn key_with(document: &str, digest: &str) -> u64 {
+        let origin = Origin { digest: digest.to_owned(), ..Origin::of_segment("rhel", document) };
+        let mut builder = GenerationBuilder::new(Vec::<u8>::new()).unwrap();
+        builder.commit(PartBuilder::new(origin), 0).unwrap();
+
+        let data = Dataset::open(Box::new(builder.finish_segment().unwrap())).unwrap();
+        CoverageKeyCache::default().get(&data)
+    }
+
+    #[test]
+    fn the_map_of_content_sets_is_an_input_of_verdicts() {
+        assert_ne!(key_with(CONTENT_SETS, "aa"), key_with(CONTENT_SETS, "bb"));
+        assert_eq!(key_with("archive_latest.txt", "aa"), key_with("archive_latest.txt", "bb"));
+    }
 }

@@ -11,7 +11,7 @@ use kedge_products::red_hat::{CONTENT_SET, has_programs};
 use serde::Deserialize;
 
 /// Prefixes of the repositories that RHEL's advisories cover.
-const RHEL_PREFIXES: [&str; 3] = ["codeready-builder-", "fast-datapath-", "ubi-"];
+const RHEL_PREFIXES: [&str; 2] = ["codeready-builder-", "fast-datapath-"];
 
 /// The words in the names of the base repositories of RHEL 7 and older.
 const BASE_WORDS: [&str; 20] = [
@@ -73,11 +73,11 @@ pub(crate) fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
 fn is_of_rhel(content_set: &str) -> bool {
     // A suffix such as `__7_DOT_6` selects a minor release.
     let name = content_set.split("__").next().unwrap_or(content_set);
-    let Some(rest) = name.strip_prefix("rhel-") else {
+    let Some(rest) = name.strip_prefix("rhel-").or_else(|| name.strip_prefix("ubi-")) else {
         return RHEL_PREFIXES.iter().any(|prefix| name.starts_with(prefix));
     };
 
-    // Before RHEL 8, products had this prefix too: `rhel-7-server-openstack-13-rpms`.
+    // Before RHEL 8, products had these prefixes too: `rhel-7-server-openstack-13-rpms`.
     let mut words = rest.split('-');
     match words.next().map(str::parse::<u8>) {
         Some(Ok(8..)) => words.all(|word| word != "ose"),

@@ -73,8 +73,12 @@ impl LayeredProducts {
         problems: &mut Vec<Problem>,
     ) -> Self {
         let mut streams = BTreeMap::new();
+        let mut inactive = Vec::new();
         for name in content_sets(sbom) {
-            problems.extend(add_streams(name, source, &mut streams).err());
+            match add_streams(name, source, &mut streams) {
+                Ok(labels) => inactive.push((name, inactive_products(name, &labels, source))),
+                Err(gap) => problems.push(gap),
+            }
         }
 
         let mut products = Self { streams: Vec::from_iter(streams), ..Self::default() };
@@ -90,7 +94,28 @@ impl LayeredProducts {
                 Err(error) => problems.push(unreadable(&package.name, &error)),
             }
         }
+
+        for (name, names) in inactive {
+            if names.iter().any(|product| products.depends_on_inactive(product, source)) {
+                let what = "Red Hat has published no recent fix for this version of the product, \
+                     so newer vulnerabilities may be missing; upgrade to a maintained version";
+                problems.push(Problem::degraded(LAYERED_PRODUCT, name, what));
+            }
+        }
         products
+    }
+
+    /// Returns true if the image, or one of its packages, has only inactive streams of a product.
+    /// The content set of an older base image does not matter by itself.
+    fn depends_on_inactive(&self, product: &str, source: &dyn AdvisorySource) -> bool {
+        let all = Vec::from_iter(0..self.streams.len());
+        let selections: BTreeSet<&Vec<usize>> = self.by_package.values().chain([&all]).collect();
+
+        selections.into_iter().any(|selection| {
+            let streams = selection.iter().map(|index| self.stream(*index));
+            let mut streams = streams.filter(|stream| stream.product == product).peekable();
+            streams.peek().is_some() && streams.all(|stream| is_inactive(&stream, source))
+        })
     }
 
     /// Returns the scopes that replace RHEL's for a package.
@@ -163,12 +188,34 @@ impl LayeredProducts {
     }
 }
 
-/// Adds the streams of a content set, or returns the gap.
+fn is_inactive(stream: &Stream<'_>, source: &dyn AdvisorySource) -> bool {
+    source.is_retired(&Scope::of_label(&stream.label()))
+}
+
+/// Returns the products of a content set if all of them are inactive. OpenShift's repositories also
+/// list operators, so a product whose version is in the name takes precedence.
+fn inactive_products(
+    name: &str,
+    labels: &[String],
+    source: &dyn AdvisorySource,
+) -> BTreeSet<String> {
+    let mut streams: Vec<_> = labels.iter().filter_map(|label| Stream::of_label(label)).collect();
+    let named = streams.iter().filter(|stream| name.split('-').any(|word| word == stream.version));
+    let named: Vec<&str> = named.map(|stream| stream.product).collect();
+    streams.retain(|stream| named.is_empty() || named.contains(&stream.product));
+
+    if !streams.iter().all(|stream| is_inactive(stream, source)) {
+        return BTreeSet::new();
+    }
+    streams.iter().map(|stream| stream.product.to_owned()).collect()
+}
+
+/// Adds the streams of a content set that have data. Returns their labels, or the gap.
 fn add_streams(
     name: &str,
     source: &dyn AdvisorySource,
     streams: &mut BTreeMap<String, StreamScopes>,
-) -> Result<(), Problem> {
+) -> Result<Vec<String>, Problem> {
     let gap = |reason: &str| {
         let what = format!("the packages from this repository were not checked: {reason}");
         Err(Problem::degraded(LAYERED_PRODUCT, name, what))
@@ -189,7 +236,7 @@ fn add_streams(
         let all = [(stream, Role::Base)].into_iter().chain(parents);
         let mut scopes: StreamScopes =
             all.map(|(it, role)| (Scope::of_label(&it.label()), role)).collect();
-        scopes.retain(|(scope, _)| source.coverage(scope).is_some());
+        scopes.retain(|(scope, _)| source.coverage(scope).is_some() || source.is_retired(scope));
 
         if streams.values().map(Vec::len).sum::<usize>() + scopes.len() > LAYERED_SCOPES_MAX {
             return gap(&format!("the image has too many products (limit: {LAYERED_SCOPES_MAX})"));
@@ -199,10 +246,12 @@ fn add_streams(
         }
     }
 
-    if !labels.is_empty() && !labels.iter().any(|label| streams.contains_key(label)) {
+    let added: Vec<String> =
+        labels.iter().filter(|it| streams.contains_key(*it)).cloned().collect();
+    if added.is_empty() && !labels.is_empty() {
         return gap("the rhel feed has no advisories for its product");
     }
-    Ok(())
+    Ok(added)
 }
 
 fn unreadable(place: &str, error: &SourceError) -> Problem {

@@ -17,7 +17,7 @@ pub const ALL: &str = "all";
 const CPE_BYTES_MAX: usize = 200;
 
 /// Operating systems and their support channels.
-const SYSTEMS: [&str; 10] = [
+const SYSTEMS: [&str; 11] = [
     "enterprise_linux",
     "enterprise_linux_eus",
     "hummingbird",
@@ -27,6 +27,7 @@ const SYSTEMS: [&str; 10] = [
     "rhel_els",
     "rhel_eus",
     "rhel_eus_long_life",
+    "rhel_extras_other",
     "rhel_tus",
 ];
 
@@ -72,6 +73,12 @@ impl<'a> Stream<'a> {
     #[must_use]
     pub fn of_label(label: &'a str) -> Option<Self> {
         let (rhel, channel) = label.strip_prefix("rhel:")?.split_once('+')?;
+        Self::of_channel(rhel, channel)
+    }
+
+    /// Parses the version and the channel of a scope.
+    #[must_use]
+    pub fn of_channel(rhel: &'a str, channel: &'a str) -> Option<Self> {
         let (product, version) = channel.split_once(':')?;
         Some(Self { product, version, rhel })
     }
@@ -80,6 +87,14 @@ impl<'a> Stream<'a> {
     #[must_use]
     pub fn label(&self) -> String {
         format!("rhel:{}+{}:{}", self.rhel, self.product, self.version)
+    }
+
+    /// Returns true if `version` is a later one. Version 4 includes 4.16, so neither is later.
+    #[must_use]
+    pub fn precedes(&self, version: &str) -> bool {
+        let [own, other] = [self.version, version]
+            .map(|text| text.split('.').map_while(|word| word.parse::<u32>().ok()));
+        own.zip(other).find(|(left, right)| left != right).is_some_and(|(left, right)| left < right)
     }
 
     /// Returns the less precise names under which Red Hat lists unfixed vulnerabilities.
@@ -101,6 +116,15 @@ pub fn split_tag(tag: &str) -> Option<(&str, &str)> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn versions_are_ordered_by_their_common_numbers() {
+        let stream = Stream { product: "openshift", version: "4.9", rhel: "8" };
+        let versions = ["3.11", "4", "4.8", "4.9", "4.9.1", "4.10", "5", ALL];
+
+        let later: Vec<_> = versions.into_iter().filter(|it| stream.precedes(it)).collect();
+        assert_eq!(later, ["4.10", "5"]);
+    }
 
     #[test]
     fn a_cpe_names_a_stream_only_for_a_layered_product() {

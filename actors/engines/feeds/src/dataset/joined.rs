@@ -78,8 +78,12 @@ impl Dataset {
     }
 
     /// Returns true if a scope has rows, but only ones that were kept after its tracker dropped it.
-    /// Debian's advisory lists keep every release.
+    /// Debian's advisory lists keep every release. Also true for an inactive stream of Red Hat.
     pub(super) fn has_only_history(&self, scope: &Scope) -> bool {
+        if self.is_inactive_stream(scope) {
+            return true;
+        }
+
         let has_tracker = self.manifest().drivers.iter().any(|driver| driver.name == TRACKER);
         let parts = self.parts().iter();
         let mut parts =

@@ -21,6 +21,7 @@
 //! of each block. Equal inputs produce equal content, regardless of record order. Numbers are
 //! little-endian.
 
+mod activity;
 mod block;
 mod builder;
 mod cache;
@@ -107,7 +108,7 @@ pub struct ScopeCount {
     pub scope: Scope,
     pub rows: u64,
     /// Whether the part is complete for the scope. For example, a Maven archive that mentions one
-    /// PyPI package does not cover PyPI.
+    /// PyPI package does not cover PyPI. Red Hat's archive does not cover an inactive stream.
     pub covered: bool,
 }
 

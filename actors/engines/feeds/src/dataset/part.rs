@@ -1,6 +1,7 @@
 //! Buffers the records of one document, in compressed form, until the document is completely
 //! parsed.
 
+use super::activity::StreamActivity;
 use super::builder::BuildError;
 use super::sort::Sorter;
 use super::{InputManifest, NORMALIZER_VERSION, Part, ScopeCount, record, sort_key};
@@ -84,6 +85,7 @@ pub struct PartBuilder {
     pub(super) kev: BTreeMap<String, Kev>,
     pub(super) ends: Vec<EndOfLife>,
     scopes: BTreeMap<Scope, u64>,
+    pub(super) activity: StreamActivity,
     pub(super) records: u64,
     rows: u64,
     pub(super) failed: Option<BuildError>,
@@ -102,6 +104,7 @@ impl PartBuilder {
             kev: BTreeMap::new(),
             ends: Vec::new(),
             scopes: BTreeMap::new(),
+            activity: StreamActivity::default(),
             records: 0,
             rows: 0,
             failed: None,
@@ -144,7 +147,10 @@ impl PartBuilder {
         if advisory.affected.len() > limits::ROWS {
             return Err(over(format!("{} rows", limits::ROWS)));
         }
-        advisory.affected.iter().for_each(|row| self.count_row(&row.scope));
+        for row in &advisory.affected {
+            self.count_row(&row.scope);
+            self.activity.add(row);
+        }
         self.records += 1;
         let key = sort_key(&advisory);
         let bytes =
@@ -191,7 +197,7 @@ impl PartBuilder {
             source.is_some_and(|source| source.is_complete_for(&self.origin.document, scope))
         };
         let count = |(scope, rows): (Scope, u64)| {
-            let covered = covered(&scope);
+            let covered = covered(&scope) && !self.activity.is_inactive(&scope);
             ScopeCount { scope, rows, covered }
         };
         scopes.into_iter().map(count).collect()

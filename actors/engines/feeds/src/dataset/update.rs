@@ -3,12 +3,13 @@
 //! The result is byte for byte the same as a full rebuild. Unchanged blocks are copied without
 //! recompression.
 
+use super::activity::stream_of;
 use super::block::BlockWriter;
 use super::builder::{BuildError, GenerationBuilder};
 use super::part::PartBuilder;
 use super::record::{Head, Pieces, Record, decode};
 use super::{Dataset, DatasetError, Part, damaged, key_of};
-use kedge_artifact::advisory::Scope;
+use kedge_artifact::advisory::{Affected, Scope};
 use std::collections::{HashSet, VecDeque};
 use std::io::Write;
 use std::ops::Range;
@@ -119,8 +120,12 @@ impl<W: Write> Merge<'_, W> {
             }
             let mut first = None;
             for row in head.rows() {
-                let (scope, package): (Scope, String) = decode(row?)?;
+                let row = row?;
+                let (scope, package): (Scope, String) = decode(row)?;
                 self.part.count_row(&scope);
+                if stream_of(&scope).is_some() {
+                    self.part.activity.add(&decode::<Affected>(row)?);
+                }
                 first.get_or_insert((scope, package));
             }
             self.part.records += 1;

@@ -179,7 +179,8 @@ fn release(cpe: &str) -> Option<Scope> {
     if vendor != "redhat" || !supported || !record::is_release(version) {
         return None;
     }
-    if product == "enterprise_linux" {
+    // Red Hat lists the fixes of Extras under their own CPE, but unfixed packages under RHEL's.
+    if matches!(product, "enterprise_linux" | "rhel_extras_other") {
         return Some(record::distro("rhel", major, ""));
     }
     let stream = product.strip_prefix("rhel_").or(product.strip_prefix("enterprise_linux_"))?;
@@ -304,6 +305,7 @@ mod tests {
         check("cpe:/a:redhat:enterprise_linux_ai:3", None);
         check("cpe:/a:redhat:rhel_satellite_client:6::el7", None);
         check("cpe:/a:redhat:openshift:4.12::el8", None);
+        check("cpe:/a:redhat:rhel_extras_other:7", Some("rhel:7"));
         check("cpe", None);
     }
 

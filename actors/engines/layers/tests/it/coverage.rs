@@ -622,11 +622,20 @@ fn only_the_repositories_of_layered_red_hat_products_are_recorded() {
         Vec::from_iter(remarks.map(|it| it.place))
     };
 
-    for name in ["ubi-9-appstream-rpms", "rhel-7-server-eus-rpms__7_DOT_6", "rhocp-4-source-rpms"] {
+    for name in [
+        "ubi-9-appstream-rpms",
+        "ubi-7-server-extras-rpms",
+        "rhel-7-server-eus-rpms__7_DOT_6",
+        "rhocp-4-source-rpms",
+    ] {
         assert_eq!(recorded(name), NONE);
     }
-    for name in ["rhocp-4.16-for-rhel-9", "rhel-server-rhscl-7-rpms", "rhel-7-server-ose-4.6-rpms"]
-    {
+    for name in [
+        "rhocp-4.16-for-rhel-9",
+        "rhel-server-rhscl-7-rpms",
+        "ubi-server-rhscl-7-rpms",
+        "rhel-7-server-ose-4.6-rpms",
+    ] {
         assert_eq!(recorded(name), [name]);
         assert_eq!(gaps(&run(name)), NONE);
     }

@@ -2,14 +2,15 @@
 
 use super::{Statement, VEX_FIX, affected, document, fixed};
 use crate::findings::{CLEAN, Document, dataset, encode, gaps, lines, rpm};
-use crate::support::tar;
+use crate::support::{Builder, tar};
 use kedge_artifact::distro::Distro;
 use kedge_artifact::package::Package;
-use kedge_feeds::dataset::{Dataset, touched};
+use kedge_feeds::dataset::{Dataset, Origin, PartBuilder, touched};
 use kedge_feeds::source::{ARCHIVE_LATEST, CONTENT_SETS};
 use kedge_feeds::{Source, parse};
 use kedge_matcher::{MatchOptions, blank, content_set_remark, find_matches};
 use serde_json::json;
+use std::collections::HashSet;
 use std::io::Cursor;
 
 const OLDER: &str = "rhocp-4.15-for-rhel-9-x86_64-rpms";
@@ -25,6 +26,7 @@ const fn fixed_in(cpe: &'static str, purl: &'static str) -> Statement {
 
 const OLDER_FIX: Statement = fixed_in("openshift:4.15::el9", "widget@0.5-2.rhaos4.15.el9?arch=src");
 const NEWER_FIX: Statement = fixed_in("openshift:4.16::el9", "widget@0.6-2.rhaos4.16.el9?arch=src");
+const OPERATOR_FIX: Statement = fixed_in("operator:1::el9", "operator@1.0-2.el9?arch=src");
 const OPEN: Statement = affected("openshift-4", "openshift:4", "widget?arch=src");
 
 fn archive(statements: &[Statement]) -> Document {
@@ -34,7 +36,7 @@ fn archive(statements: &[Statement]) -> Document {
 
 fn map(newer_version: &str) -> Document {
     let entries = json!({
-        OLDER: {"cpes": ["cpe:/a:redhat:openshift:4.15::el9"]},
+        OLDER: {"cpes": ["cpe:/a:redhat:openshift:4.15::el9", "cpe:/a:redhat:operator:1::el9"]},
         NEWER: {"cpes": [format!("cpe:/a:redhat:openshift:{newer_version}::el9")]},
         "add-on-rpms": {"cpes": ["cpe:/a:redhat:enterprise_linux:9::highavailability"]},
         "empty-rpms": {"cpes": []},
@@ -44,6 +46,24 @@ fn map(newer_version: &str) -> Document {
 
 fn feed(statements: &[Statement]) -> Dataset {
     dataset(&[archive(statements), map("4.16")])
+}
+
+/// Returns a feed in which each statement has the day of its erratum.
+fn dated_feed(fixes: &[(Statement, &str)]) -> Dataset {
+    let statements: Vec<Statement> = fixes.iter().map(|(fix, _)| *fix).chain(VEX_FIX).collect();
+    let mut content = document(&statements);
+    for (index, (_, day)) in fixes.iter().enumerate() {
+        let remediation = &mut content["vulnerabilities"][0]["remediations"][index];
+        remediation["date"] = json!(format!("{day}T00:00:00+00:00"));
+    }
+
+    let archive = tar(&[("2030/cve-2030-0001.json", &encode(&content))]);
+    dataset(&[("rhel", ARCHIVE_LATEST, archive), map("4.16")])
+}
+
+/// Returns a feed in which OpenShift 4.15 had its last fix on 2030-01-01, and the others on `day`.
+fn feed_until(day: &str) -> Dataset {
+    dated_feed(&[(OLDER_FIX, "2030-01-01"), (NEWER_FIX, day), (OPERATOR_FIX, day)])
 }
 
 /// Returns the findings, followed by the codes of the gaps.
@@ -145,4 +165,52 @@ fn an_unusable_map_is_rejected() {
     for text in ["<html>", "{}", r#"{"data": {}}"#, r#"{"data": {"a": {"ids": []}}}"#, &oversized] {
         assert!(parse(source, CONTENT_SETS, &mut Cursor::new(text), &mut drop).is_err(), "{text}");
     }
+}
+
+#[test]
+fn a_stream_is_a_gap_once_it_lags_far_behind_a_later_version() {
+    let [active, inactive] = ["2030-06-30", "2030-07-01"].map(feed_until);
+
+    assert_eq!(scan(&active, &[OLDER], widget("0.5-2.rhaos4.15.el9")), CLEAN);
+    assert_eq!(scan(&inactive, &[OLDER], widget("0.5-2.rhaos4.15.el9")), GAP);
+    assert_eq!(scan(&inactive, &[OLDER], widget("3.0-1.el9")), GAP);
+    assert_eq!(touched(&active, &inactive, &|_, _| false).unwrap(), None);
+}
+
+#[test]
+fn an_inactive_stream_keeps_its_findings() {
+    let result = scan(&feed_until("2031-01-01"), &[OLDER], widget("0.5-1.rhaos4.15.el9"));
+    assert_eq!(result, ["CVE-2030-0001 high 0:0.5-2.rhaos4.15.el9", "layered_product"]);
+}
+
+#[test]
+fn the_inactive_stream_of_a_base_image_is_a_gap_only_with_its_packages() {
+    let data = feed_until("2031-01-01");
+
+    assert_eq!(scan(&data, &[OLDER, NEWER], widget("0.6-2.rhaos4.16.el9")), CLEAN);
+    assert_eq!(scan(&data, &[OLDER, NEWER], widget("0.5-2.rhaos4.15.el9")), GAP);
+}
+
+#[test]
+fn all_streams_of_a_product_are_gaps_after_two_years_without_a_fix() {
+    let [active, inactive] = ["2032-01-01", "2032-01-02"]
+        .map(|day| dated_feed(&[(NEWER_FIX, "2030-01-01"), (OPERATOR_FIX, day)]));
+
+    // The older stream has no rows.
+    for name in [OLDER, NEWER] {
+        assert_eq!(scan(&active, &[name], widget("3.0-1.el9")), CLEAN, "{name}");
+        assert_eq!(scan(&inactive, &[name], widget("3.0-1.el9")), GAP, "{name}");
+    }
+}
+
+#[test]
+fn a_stream_stays_inactive_after_an_incremental_update() {
+    let old = feed_until("2031-01-01");
+    let changes = PartBuilder::new(Origin::of_segment("rhel", ARCHIVE_LATEST));
+
+    let mut builder = Builder::new(Vec::new()).unwrap();
+    let part = builder.commit_update(&old, changes, &HashSet::new(), 0).unwrap();
+
+    let inactive = part.scopes.iter().filter(|it| !it.covered).map(|it| it.scope.label());
+    assert_eq!(inactive.collect::<Vec<_>>(), ["rhel:9+openshift:4.15"]);
 }
