@@ -370,6 +370,13 @@ impl Source {
         name == crate::trusted_root::FEED
     }
 
+    /// Returns true if an update or a published copy counts as complete without the feed. The publisher
+    /// of MinimOS announced its shutdown for October 2026. Its images have a gap without the data.
+    #[must_use]
+    pub fn is_dispensable(name: &str) -> bool {
+        Self::has_fallback(name) || name == "minimos"
+    }
+
     /// Returns the feed whose rows for a vulnerability this feed can retract.
     #[must_use]
     pub fn replaces(&self) -> Option<&'static str> {

@@ -56,14 +56,14 @@ impl Squash<'_> {
         if has_foreign_layers {
             let what = "foreign layers are not pulled, so their software other than Windows was not \
                         checked; rebuild on a current base image";
-            self.problems.push(Problem::degraded("foreign_layer_not_read", "windows", what));
+            self.problems.push(Problem::degraded(OS_NOT_SUPPORTED, "windows", what));
         }
 
         if self.stack.visible().iter().any(|file| is_framework_runtime(&file.path)) {
             let what = ".NET Framework has its own updates, which the version of Windows does not \
                         show; check them with another tool";
             let place = format!("/{FRAMEWORK_DIRECTORY}");
-            self.problems.push(Problem::degraded("dotnet_framework_not_checked", place, what));
+            self.problems.push(Problem::degraded(OS_NOT_SUPPORTED, place, what));
         }
 
         // The lowest layer attributes the findings to the base image.

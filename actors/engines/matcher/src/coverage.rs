@@ -272,7 +272,7 @@ fn cause(scope: &Scope, source: &dyn AdvisorySource) -> Option<String> {
     }
     let Scope::Distro { id, .. } = scope else { return None };
     match id.as_str() {
-        "wolfi" | "chainguard" | "minimos" => Some(format!(
+        "wolfi" | "chainguard" => Some(format!(
             "the {id} feed is disabled by default because of its license: scan with \
              '--enable-feed {id}', or run 'kedgectl db update --driver {id}' for a database that \
              you update, or 'kedgectl feed driver enable {id}' for a node"

@@ -49,7 +49,7 @@ pub(crate) fn version_problems(
             Some(revision) if revision < release.first_covered_revision => {
                 let what = "vulnerabilities that were fixed before June 2021 are not reported, because \
                             their records name no version; rebuild on a current base image";
-                problems.push(Problem::degraded("windows_build_too_old", label(release), what));
+                problems.push(Problem::degraded(OS_NOT_SUPPORTED, label(release), what));
             }
             Some(_) => {}
         }

@@ -9,7 +9,7 @@ use kedge_fetch::{Connection, LocalStore, Location, Options, PublicCopyUse, Toke
 use std::path::{Path, PathBuf};
 
 /// The public feeds that are disabled by default because of their licenses.
-pub(crate) const OPTIONAL_FEEDS: [&str; 3] = ["wolfi", "chainguard", "minimos"];
+pub(crate) const OPTIONAL_FEEDS: [&str; 2] = ["wolfi", "chainguard"];
 
 /// The mirror that replaces the upstreams.
 #[derive(Debug, Clone, Args)]
@@ -93,6 +93,6 @@ pub(crate) fn optional_feed(text: &str) -> Result<String, String> {
     let is_known = name.is_empty() || OPTIONAL_FEEDS.contains(&name.as_str());
 
     is_known.then_some(name).ok_or_else(|| {
-        format!("the flag and KEDGE_ENABLE_FEEDS accept {}", OPTIONAL_FEEDS.join(", "))
+        format!("the flag and KEDGE_ENABLE_FEEDS accept {}", OPTIONAL_FEEDS.join(" and "))
     })
 }

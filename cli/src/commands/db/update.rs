@@ -228,8 +228,8 @@ fn no_feeds_error(outcome: &SyncOutcome) -> Failure {
 /// case.
 fn finish(outcome: &SyncOutcome, exit: Exit) -> Result<Exit, Failure> {
     let mut failed = failed(outcome);
-    // A warning is enough for a feed that scans can do without.
-    failed.retain(|name| !Source::has_fallback(name));
+    // A warning is enough for a feed that most scans can do without.
+    failed.retain(|name| !Source::is_dispensable(name));
     if failed.is_empty() {
         return Ok(exit);
     }

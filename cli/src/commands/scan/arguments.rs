@@ -116,7 +116,7 @@ pub(crate) struct ScanArgs {
     /// data implies the flag. Has no effect if 'db update' or 'db import' created the database
     #[arg(long, conflicts_with = "offline")]
     pub(super) fetch_nvd: bool,
-    /// Use feeds that are disabled by default because of their licenses: wolfi, chainguard, minimos
+    /// Use feeds that are disabled by default because of their licenses: wolfi, chainguard
     #[arg(long, value_name = "NAME,…", env = "KEDGE_ENABLE_FEEDS", hide_env_values = true, value_delimiter = ',', value_parser = crate::commands::db::optional_feed)]
     pub(super) enable_feed: Vec<String>,
     /// Never send the IDs of the CVEs that were found to NVD; download its yearly files instead

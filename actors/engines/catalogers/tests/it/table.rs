@@ -9,7 +9,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// Shared modules that define no cataloger.
-const HELPERS: [&str; 21] = [
+const HELPERS: [&str; 22] = [
     "lib",
     "blank",
     "content_sets",
@@ -22,6 +22,7 @@ const HELPERS: [&str; 21] = [
     "listing",
     "marks",
     "octets",
+    "windows",
     "places",
     "selection",
     "sieve",

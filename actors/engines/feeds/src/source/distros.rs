@@ -127,14 +127,11 @@ pub(super) const CHAINGUARD: Source = Source {
 
 pub(super) const MINIMOS: Source = Source {
     name: "minimos",
-    description: "MinimOS; disabled by default because its license is reported to prohibit commercial \
-        use, and its publisher announced its shutdown for October 2026",
+    description: "MinimOS",
     attribution: "Minimus",
-    license: "CC-BY-NC-ND-4.0",
-    is_redistributable: false,
+    is_redistributable: true,
     base_url: "https://packages.mini.dev",
     documents: Documents::Listed(&[archive("advisories/secdb/security.json", None, None)]),
-    default_enabled: false,
     ..DISTRO
 };
 

@@ -727,9 +727,6 @@ fn foreign_layers_and_the_dotnet_framework_are_gaps() {
     assert_eq!(packages(&sbom), "windows-server-2019 10.0.17763.6189");
     assert_eq!(
         gaps(&sbom),
-        [
-            "dotnet_framework_not_checked /Files/Windows/Microsoft.NET/Framework",
-            "foreign_layer_not_read windows",
-        ]
+        ["os_not_supported /Files/Windows/Microsoft.NET/Framework", "os_not_supported windows",]
     );
 }

@@ -147,7 +147,7 @@ fn a_gap_names_why_a_distribution_has_no_data() {
         let gap = result.problems.iter().find(|it| it.code == "advisory_data_missing");
         gap.unwrap().message.clone()
     };
-    for id in ["wolfi", "chainguard", "minimos"] {
+    for id in ["wolfi", "chainguard"] {
         let message = message(id, "20230201", PackageKind::Apk);
         assert!(message.contains(&format!("scan with '--enable-feed {id}'")), "{message}");
         assert!(message.contains(&format!("'kedgectl feed driver enable {id}'")), "{message}");

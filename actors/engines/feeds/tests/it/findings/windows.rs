@@ -80,7 +80,7 @@ fn an_old_or_incomplete_version_is_a_gap() {
     let data = dataset(&[record(&[(FULL, "10.0.17763.5576")], None)]);
 
     assert_eq!(gaps(&scan(&data, "", windows("10.0.17763.1999"))), CLEAN);
-    assert_eq!(gaps(&scan(&data, "", windows("10.0.17763.1935"))), ["windows_build_too_old"]);
+    assert_eq!(gaps(&scan(&data, "", windows("10.0.17763.1935"))), ["os_not_supported"]);
     assert_eq!(gaps(&scan(&data, "", windows("2019"))), ["os_not_supported"]);
 }
 
