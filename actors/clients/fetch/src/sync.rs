@@ -275,17 +275,20 @@ impl FeedSync {
 
     /// Waits until a document may be parsed.
     async fn parser(&self, source: &Source, document: &str) -> Option<SemaphorePermit<'_>> {
+        // A scan waits for all its documents, so further parsers would only take more memory.
+        let is_large = source.is_large() && !self.options.is_for_scan();
+
         let mut urgent = self.urgent.subscribe();
         let usual = async {
             let is_urgent = |scopes: &BTreeSet<Scope>| {
-                !source.is_large() || scopes.iter().any(|it| source.is_used_for(document, it))
+                !is_large || scopes.iter().any(|it| source.is_used_for(document, it))
             };
             urgent.wait_for(is_urgent).await.map(drop).ok()?;
             self.parsers.acquire().await.ok()
         };
         let permit = tokio::select! {
             permit = usual => permit,
-            permit = self.large_parsers.acquire(), if source.is_large() => permit.ok(),
+            permit = self.large_parsers.acquire(), if is_large => permit.ok(),
         };
         self.update_progress(source, |progress| progress.stage = Stage::Parsing);
         permit

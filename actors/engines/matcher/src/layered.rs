@@ -15,6 +15,7 @@ use crate::limits::LAYERED_SCOPES_MAX;
 use crate::matchers::Role;
 use crate::matchers::os::source_name;
 use crate::row::module_fits;
+use crate::support::has_life_ended;
 
 /// Code of the gap for a repository or package whose product was not checked.
 pub(crate) const LAYERED_PRODUCT: &str = "layered_product";
@@ -97,7 +98,7 @@ impl LayeredProducts {
 
         for (name, names) in inactive {
             if names.iter().any(|product| products.depends_on_inactive(product, source)) {
-                let what = "Red Hat has published no recent fix for this version of the product, \
+                let what = "this version of the product is unsupported or has no recent fix, \
                      so newer vulnerabilities may be missing; upgrade to a maintained version";
                 problems.push(Problem::degraded(LAYERED_PRODUCT, name, what));
             }
@@ -189,7 +190,12 @@ impl LayeredProducts {
 }
 
 fn is_inactive(stream: &Stream<'_>, source: &dyn AdvisorySource) -> bool {
-    source.is_retired(&Scope::of_label(&stream.label()))
+    let scope = Scope::of_label(&stream.label());
+
+    // A published date reveals the end months before the lack of fixes does.
+    let dates = stream.life_cycle_name().and_then(|name| source.end_of_life(name, stream.version));
+    dates.is_some_and(|it| has_life_ended(&it, source.coverage(&scope)))
+        || source.is_retired(&scope)
 }
 
 /// Returns the products of a content set if all of them are inactive. OpenShift's repositories also

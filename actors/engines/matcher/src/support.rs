@@ -15,7 +15,7 @@ pub(crate) fn has_ended(chosen: &DistroData, at: Option<Timestamp>) -> bool {
     chosen.ends.as_ref().is_some_and(|ends| has_life_ended(ends, at))
 }
 
-fn has_life_ended(ends: &EndOfLife, at: Option<Timestamp>) -> bool {
+pub(crate) fn has_life_ended(ends: &EndOfLife, at: Option<Timestamp>) -> bool {
     ends.life_ends.zip(at).is_some_and(|(end, at)| end <= at)
 }
 

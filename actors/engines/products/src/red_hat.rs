@@ -89,6 +89,19 @@ impl<'a> Stream<'a> {
         format!("rhel:{}+{}:{}", self.rhel, self.product, self.version)
     }
 
+    /// Returns the product's name at endoflife.date, if the stream gets no fixes after its end of life there.
+    #[must_use]
+    pub fn life_cycle_name(&self) -> Option<&'static str> {
+        match self.product {
+            // The even versions have extended support, in the same repositories.
+            "openshift" if self.version.ends_with(['1', '3', '5', '7', '9']) => {
+                Some("red-hat-openshift")
+            }
+            "satellite" | "satellite_capsule" => Some("red-hat-satellite"),
+            _ => None,
+        }
+    }
+
     /// Returns true if `version` is a later one. Version 4 includes 4.16, so neither is later.
     #[must_use]
     pub fn precedes(&self, version: &str) -> bool {

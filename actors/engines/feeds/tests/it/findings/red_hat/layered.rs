@@ -214,3 +214,20 @@ fn a_stream_stays_inactive_after_an_incremental_update() {
     let inactive = part.scopes.iter().filter(|it| !it.covered).map(|it| it.scope.label());
     assert_eq!(inactive.collect::<Vec<_>>(), ["rhel:9+openshift:4.15"]);
 }
+
+#[test]
+fn the_end_of_life_is_a_gap_unless_the_version_has_extended_support() {
+    // The test data is fetched on the first day of 1970.
+    for (day, expected) in [("1970-01-01", &GAP[..]), ("1970-01-02", &[])] {
+        let releases = ["4.15", "4.16"].map(|name| json!({"name": name, "eolFrom": day}));
+        let dates = json!({"result": [{"name": "red-hat-openshift", "releases": releases}]});
+        let data = dataset(&[
+            archive(&[OLDER_FIX, NEWER_FIX]),
+            map("4.16"),
+            ("eol", "api/v1/products/full", encode(&dates)),
+        ]);
+
+        assert_eq!(scan(&data, &[OLDER], widget("0.5-2.rhaos4.15.el9")), expected);
+        assert_eq!(scan(&data, &[NEWER], widget("0.6-2.rhaos4.16.el9")), CLEAN);
+    }
+}
