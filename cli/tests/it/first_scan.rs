@@ -361,9 +361,12 @@ fn a_failed_gate_does_not_wait_for_nvds_latest_changes() {
 
 #[test]
 fn a_gate_warns_if_nvds_latest_changes_are_unavailable() {
-    let (_, run) = scan_after_rating("GET /elsewhere", "high");
-
+    let (scanner, run) = scan_after_rating("GET /elsewhere", "high");
     assert!(run.stderr.contains("warning: NVD's changes since"), "{run:?}");
+    assert!(run.stdout.contains("nvd_changes_missing"), "{run:?}");
+
+    let strict = scanner.scan(ALPINE, &["--fail-on", "high", "--max-db-age", "6h"]);
+    assert!(strict.stderr.contains("database_stale"), "{strict:?}");
 }
 
 #[test]
@@ -408,6 +411,7 @@ fn an_images_configuration_starts_downloads_unless_the_scan_is_offline() {
         let run = scanner.home.run(&[&["scan", &image, "--registry-insecure"], flags].concat());
 
         assert!(run.stderr.contains("Cataloged packages"), "{run:?}");
-        assert_eq!(!scanner.requests("PyPI").is_empty(), expects_download);
+        assert_eq!(run.stderr.contains("Downloading vulnerability"), expects_download, "{run:?}");
+        assert_eq!(run.code, 0, "{run:?}");
     }
 }

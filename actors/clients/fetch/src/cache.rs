@@ -80,6 +80,14 @@ impl RawCache {
         }
     }
 
+    pub(crate) fn wait_until_unlocked(dir: &Path) -> io::Result<()> {
+        match File::options().write(true).open(dir.join("lock")) {
+            Ok(file) => FileLock::acquire(file).map(drop),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+            Err(error) => Err(error),
+        }
+    }
+
     /// Returns the cache of one feed, deleting any scratch files that an interrupted sync left.
     pub(crate) fn driver(&self, name: &str) -> io::Result<DriverCache> {
         let dir = self.dir.join(name);

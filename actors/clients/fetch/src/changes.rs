@@ -119,6 +119,7 @@ impl<'a> IncrementalArchive<'a> {
     pub(crate) async fn current(&self) -> Result<Option<Content>, FetchError> {
         let Some(list) = lists::newest_first(self.site, &self.list).await? else {
             let archive = match self.archive().await? {
+                Some(_) if self.requires_list() => return Err(self.missing_list()),
                 Some(path) => self.site.document(&path).await?,
                 None => None,
             };
@@ -145,6 +146,17 @@ impl<'a> IncrementalArchive<'a> {
             return Ok(Some(content));
         }
         self.whole(&snapshot).await
+    }
+
+    /// Red Hat's own archive lacks up to a week of changes. A mirror may have only the archive on purpose.
+    const fn requires_list(&self) -> bool {
+        self.deletions.is_some() && !self.site.mirrored
+    }
+
+    fn missing_list(&self) -> FetchError {
+        let what =
+            "the list is missing or empty, so the changes since the archive are unknown".into();
+        FetchError::Content { place: self.site.base.join(&self.list).to_string(), what }
     }
 
     /// Returns the snapshot from which the segment was built, or an older snapshot if another node
@@ -207,6 +219,10 @@ impl<'a> IncrementalArchive<'a> {
     /// Fetches the archive and all records that are newer than it.
     async fn whole(&self, snapshot: &Note) -> Result<Option<Content>, FetchError> {
         let rows = self.rows_of(snapshot)?;
+        if rows.changed.is_empty() && self.requires_list() {
+            return Err(self.missing_list());
+        }
+
         if !self.prefix.is_empty() {
             if rows.changed.is_empty() {
                 return Ok(None);

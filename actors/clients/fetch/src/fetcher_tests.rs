@@ -224,6 +224,26 @@ async fn a_csaf_provider_is_followed_record_by_record() {
 }
 
 #[tokio::test]
+async fn only_a_mirror_of_a_csaf_provider_may_lack_the_list_of_changes() {
+    for (has_empty_list, mirrored) in [(false, false), (true, false), (false, true)] {
+        let place = Fixture::new();
+        place.put("archive_latest.txt", "csaf_2026-01-03.tar.zst");
+        place.archive("csaf_2026-01-03.tar.zst", &[("a.json", "1")]);
+        if has_empty_list {
+            place.put("changes.csv", "");
+        }
+
+        let options = place.options(&place.path("").display().to_string(), 5);
+        let cache = RawCache::open(&options.cache_dir).unwrap().driver(CSAF.name).unwrap();
+        let http = Http::new(&options, &CSAF).unwrap();
+        let site = Site { mirrored, ..Site::new(&options, &CSAF, &http, &cache) };
+        let fetched = fetch(&site, &requests(&site).await.unwrap()[0]).await;
+
+        assert_eq!(fetched.result.is_ok(), mirrored, "{:?}", fetched.result);
+    }
+}
+
+#[tokio::test]
 async fn old_deletions_and_missing_records_do_not_stop_incremental_updates() {
     let place = Fixture::new();
     let row = |name: &str, at: u32| format!("{name}.json,{}\n", day(at));

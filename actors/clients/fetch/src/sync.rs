@@ -70,6 +70,16 @@ pub async fn sync(
     FeedSync::new(options.clone(), previous).await?.run().await
 }
 
+/// Waits until no sync uses [`Options::cache_dir`]. The parsers of a dropped sync need a moment to stop.
+pub async fn wait_for_cache(options: &Options) -> Result<(), SyncError> {
+    let path = options.cache_dir.clone();
+    let wait = move || {
+        RawCache::wait_until_unlocked(&path).map_err(|source| SyncError::Cache { path, source })
+    };
+
+    try_blocking(wait, stopped).await
+}
+
 /// The generation built so far.
 #[derive(Default)]
 struct State {

@@ -29,7 +29,7 @@ use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
-pub(crate) use on_demand::{Demand, OnDemandDatabase, announce};
+pub(crate) use on_demand::{Demand, OnDemandDatabase, announce, stored_nvd};
 pub(crate) use search::advisory_rows;
 pub(crate) use sources::{MirrorFlags, optional_feed};
 

@@ -156,15 +156,13 @@ impl<'a> OnDemandDatabase<'a> {
             options.optional_timeout = Some(RATINGS_TIMEOUT);
             current.and_then(outdated).is_some_and(|(part, _)| state.select_latest(options, part))
         };
-        let dataset = self.update(session, Demand::default(), &select).await?.dataset;
+        Ok(self.update(session, Demand::default(), &select).await?.dataset)
+    }
 
-        if let Some((_, fetched)) = outdated(&dataset) {
-            session.ui.warn(&format!(
-                "NVD's changes since {fetched} are not available, so newer CVEs and ratings may be \
-                 missing; to fail in this case, pass --max-db-age 6h"
-            ));
-        }
-        Ok(dataset)
+    /// Waits for the parsers of a download that was dropped, because they keep the cache locked.
+    pub(crate) async fn wait_for_parsers(&self) -> Result<(), Failure> {
+        let options = self.mirror.options(&self.store)?;
+        kedge_fetch::sync::wait_for_cache(&options).await.map_err(sync::failure)
     }
 
     /// Runs a sync with the options that `select` sets, unless it returns false.
@@ -238,7 +236,10 @@ impl<'a> OnDemandDatabase<'a> {
 }
 
 /// Returns the stored part of NVD that a scan with these CVEs uses, and the time of its oldest data.
-fn stored_nvd(dataset: &Dataset, cves: &BTreeSet<String>) -> Option<(NvdSelection, Timestamp)> {
+pub(crate) fn stored_nvd(
+    dataset: &Dataset,
+    cves: &BTreeSet<String>,
+) -> Option<(NvdSelection, Timestamp)> {
     if let Some(fetched) = dataset.coverage(&Scope::Cpe) {
         return Some((NvdSelection::All, fetched));
     }

@@ -3,18 +3,19 @@
 use super::ScanArgs;
 use super::bases::Bases;
 use super::ignore::IgnoreFile;
-use super::target::{Content, is_offline};
+use super::target::{Content, ResolvedTarget, TargetFlags, is_offline};
 use crate::Session;
 use crate::commands::db::{Demand, OnDemandDatabase, shared};
 use crate::exit::Failure;
 use crate::text;
+use futures::FutureExt;
 use kedge_artifact::advisory::Scope;
 use kedge_artifact::finding::Matches;
 use kedge_artifact::sbom::Sbom;
+use kedge_artifact::time::Timestamp;
 use kedge_assess::Finder;
 use kedge_feeds::dataset::Dataset;
 use kedge_fetch::shared::{Prefetched, RemoteDataset};
-use kedge_layers::manifest::ImageConfig;
 use kedge_matcher::{AdvisoryCache, MatchOptions, needed_scopes};
 use kedge_policy::Policy;
 use std::collections::BTreeSet;
@@ -87,6 +88,8 @@ impl Criteria<'_> {
 /// The data that a target was matched with. Further matches reuse the advisories that were read.
 pub(super) struct Advisories<'a> {
     pub(super) dataset: Arc<Dataset>,
+    /// The time of NVD's data, if findings depend on its ratings and it could not be updated.
+    pub(super) outdated_ratings: Option<Timestamp>,
     cache: AdvisoryCache,
     remote: Option<RemoteDataset<'a>>,
 }
@@ -96,6 +99,7 @@ impl<'a> Advisories<'a> {
         Self {
             dataset: Arc::clone(remote.dataset()),
             cache: AdvisoryCache::new(),
+            outdated_ratings: None,
             remote: Some(remote),
         }
     }
@@ -105,7 +109,7 @@ impl<'a> Advisories<'a> {
     }
 
     pub(super) fn local(dataset: Arc<Dataset>) -> Self {
-        Self { dataset, cache: AdvisoryCache::new(), remote: None }
+        Self { dataset, cache: AdvisoryCache::new(), outdated_ratings: None, remote: None }
     }
 
     /// Its results are complete once [`Advisories::fetch_missed`] returns false.
@@ -181,18 +185,32 @@ impl<'a> Data<'a> {
         Ok(dataset.and_then(|dataset| dataset.trusted_root().map(str::to_owned)))
     }
 
-    /// Downloads data for an image whose layers are still being pulled.
-    pub(super) async fn prefetch(
+    /// Reads the target. If that needs a pull, data is downloaded at the same time.
+    pub(super) async fn read_target(
         &self,
         session: &Session,
+        located: ResolvedTarget,
         criteria: Criteria<'_>,
-        config: &ImageConfig,
-    ) {
+    ) -> Result<Content, Failure> {
+        let args = criteria.args;
+        let (sender, mut pulls) = tokio::sync::mpsc::channel(1);
+        let flags = TargetFlags { on_pull: Some(sender), ..args.target_flags.clone() };
+        let mut reading = Box::pin(args.open(session, &args.target, located, &flags));
+
+        let config = tokio::select! {
+            biased;
+            Some(config) = pulls.recv() => config,
+            content = &mut reading => return content,
+        };
+
         match self {
-            Self::Fixed(_) => {}
-            Self::Shared(copy) => copy.prefetch().await,
+            Self::Fixed(_) => reading.await,
+            Self::Shared(copy) => {
+                tokio::try_join!(reading, copy.prefetch().map(Ok)).map(|(content, ())| content)
+            }
             Self::OnDemand(database) => {
-                super::on_demand::prefetch(session, database, criteria, config).await
+                super::on_demand::prefetch_during(reading, session, database, criteria, &config)
+                    .await
             }
         }
     }

@@ -9,10 +9,12 @@ use kedge_layers::manifest::ImageConfig;
 use std::collections::BTreeSet;
 
 /// Variables of images that install a program from its vendor, with the scopes of that installation.
-const PROGRAMS: [(&str, &[&str]); 15] = [
+const PROGRAMS: [(&str, &[&str]); 17] = [
     ("GOLANG_VERSION", &["cpe", "go"]),
+    ("GOSU_VERSION", &["go"]),
     ("HTTPD_VERSION", &["cpe"]),
     ("JAVA_VERSION", &["cpe"]),
+    ("JSYAML_VERSION", &["npm"]),
     ("MARIADB_VERSION", &["cpe"]),
     ("MEMCACHED_VERSION", &["cpe"]),
     ("MONGO_VERSION", &["cpe"]),
@@ -64,12 +66,14 @@ fn debian_release(config: &ImageConfig) -> Option<Scope> {
 
 /// Reads the history, because derived images replace the label.
 fn ubuntu_release(config: &ImageConfig) -> Option<Scope> {
-    let mut steps = config.history.iter().map(|step| &step.created_by);
-    steps.find(|step| step.ends_with("ARG LAUNCHPAD_BUILD_ARCH"))?;
+    let is_ubuntus =
+        |step: &str| step.contains("LAUNCHPAD_BUILD_ARCH") || step.contains("/rockcraft-ubuntu-");
+    let mut steps =
+        config.history.iter().map(|step| &step.created_by).skip_while(|step| !is_ubuntus(step));
 
     let (_, version) =
         steps.find_map(|step| step.split_once("org.opencontainers.image.version="))?;
-    let year: u8 = version.strip_suffix(".04")?.parse().ok()?;
+    let year: u8 = version.split_once(".04")?.0.parse().ok()?;
     Some(Scope::of_label(&format!("ubuntu:{year}.04")))
 }
 
@@ -113,6 +117,14 @@ mod tests {
         ];
 
         assert_eq!(labels(&config(&steps, "JAVA_VERSION=jdk-21.0.12+8")), ["cpe", "ubuntu:24.04"]);
+    }
+
+    #[test]
+    fn ubuntus_release_is_found_in_a_build_with_rockcraft() {
+        let step = "umoci config --image /home/buildd/rockcraft-ubuntu-f7/images/ubuntu:26.04 \
+                    --config.label org.opencontainers.image.version=26.04 --config.label a=b";
+
+        assert_eq!(labels(&config(&[step], "MONGO_VERSION=8.3.7")), ["cpe", "ubuntu:26.04"]);
     }
 
     #[test]

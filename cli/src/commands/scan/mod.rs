@@ -59,6 +59,7 @@ use data::Advisories;
 use gaps::Gaps;
 use ignore::IgnoreFile;
 use kedge_artifact::finding::Matches;
+use kedge_artifact::time::Timestamp;
 use kedge_feeds::dataset::Dataset;
 use kedge_matcher::MatchOptions;
 use kedge_policy::{Evaluation, Policy, PolicyDocument};
@@ -69,7 +70,7 @@ use signatures::Signers;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
-use target::{Content, ResolvedTarget, TargetFlags};
+use target::{Content, TargetFlags};
 use waivers::ScanWaivers;
 
 /// Data older than this gets a warning: the largest feeds change daily.
@@ -99,7 +100,7 @@ pub(crate) async fn run(session: &Session, mut args: ScanArgs) -> Result<Exit, F
     let trust = signers.trust(root.as_deref())?;
 
     let criteria = data::Criteria { args: &args, ignored: &ignored, policy: policy.as_ref() };
-    let mut content = read_target(session, located, &data, criteria).await?;
+    let mut content = data.read_target(session, located, criteria).await?;
     let registry = &args.target_flags.registry;
     let attached_vex =
         signatures::apply(session, trust.as_ref(), policy.as_ref(), registry, &mut content).await?;
@@ -143,31 +144,6 @@ pub(crate) async fn run(session: &Session, mut args: ScanArgs) -> Result<Exit, F
     conclude(session, &query, baseline.as_ref(), advisories, matches).await
 }
 
-/// Reads the target. If that needs a pull, data is downloaded at the same time.
-async fn read_target(
-    session: &Session,
-    located: ResolvedTarget,
-    data: &data::Data<'_>,
-    criteria: data::Criteria<'_>,
-) -> Result<Content, Failure> {
-    let args = criteria.args;
-    let (sender, mut pulls) = tokio::sync::mpsc::channel(1);
-    let flags = TargetFlags { on_pull: Some(sender), ..args.target_flags.clone() };
-    let mut reading = Box::pin(args.open(session, &args.target, located, &flags));
-
-    let config = tokio::select! {
-        biased;
-        Some(config) = pulls.recv() => config,
-        content = &mut reading => return content,
-    };
-
-    let prefetch = async {
-        data.prefetch(session, criteria, &config).await;
-        Ok(())
-    };
-    tokio::try_join!(reading, prefetch).map(|(content, ())| content)
-}
-
 /// Applies the waivers and the policy to the matches, writes the result and applies the gates.
 async fn conclude(
     session: &Session,
@@ -197,7 +173,7 @@ async fn conclude(
     waivers.check_use(session, content, &matches);
     waivers.suppress(&content.sbom, &mut matches);
     session.ui.finished("Findings", &counts(&matches));
-    let stale = check_age(session, &matches, args.max_db_age);
+    let stale = check_age(session, &matches, advisories.outdated_ratings, args.max_db_age);
 
     let evaluation = policy.map(|policy| subject.verdict(policy, &matches));
 
@@ -356,10 +332,16 @@ fn counts(matches: &Matches) -> String {
 }
 
 /// Checks the age of the oldest data used, because a new generation may contain old feeds.
-fn check_age(session: &Session, matches: &Matches, max: Option<Duration>) -> Result<(), Failure> {
+fn check_age(
+    session: &Session,
+    matches: &Matches,
+    ratings: Option<Timestamp>,
+    max: Option<Duration>,
+) -> Result<(), Failure> {
     let now = text::now();
     let fetched = matches.coverage.iter().filter_map(|c| Some((c.fetched?, c.scope.as_str())));
-    let Some((oldest, scope)) = fetched.min() else { return Ok(()) };
+    let ratings = ratings.map(|time| (time, "NVD's ratings"));
+    let Some((oldest, scope)) = fetched.chain(ratings).min() else { return Ok(()) };
     let age = Duration::from_millis(u64::try_from(now.0.saturating_sub(oldest.0)).unwrap_or(0));
     let what = format!("the vulnerability data for {scope} was fetched {}", text::ago(oldest, now));
     let hint = "kedgectl db update";

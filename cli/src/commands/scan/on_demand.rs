@@ -3,23 +3,30 @@
 
 use super::ScanArgs;
 use super::data::{Advisories, Criteria, Query};
+use super::target::Content;
 use super::waivers::ScanWaivers;
-use crate::commands::db::{Demand, OnDemandDatabase};
+use crate::commands::db::{Demand, OnDemandDatabase, stored_nvd};
 use crate::exit::Failure;
 use crate::{Session, text};
+use futures::future::{Either, select};
 use kedge_artifact::advisory::{AdvisorySource, Scope};
 use kedge_artifact::finding::{Finding, Matches};
 use kedge_artifact::problem::Problem;
+use kedge_artifact::sbom::Sbom;
+use kedge_artifact::time::Timestamp;
 use kedge_feeds::SOURCES;
 use kedge_feeds::dataset::Dataset;
 use kedge_feeds::source::GO_ADVISORIES;
 use kedge_fetch::OnDemand;
 use kedge_fetch::limits::ON_DEMAND_INTERVAL_MS;
 use kedge_layers::manifest::ImageConfig;
-use kedge_matcher::{NVD_DATA_MISSING, has_fips_builds, lacks_rating, needs_nvd};
+use kedge_matcher::{NVD_DATA_MISSING, has_fips_builds, lacks_rating, needed_scopes, needs_nvd};
 use kedge_policy::Policy;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+
+/// Code of the remark that NVD did not deliver its latest changes.
+pub(super) const NVD_CHANGES_MISSING: &str = "nvd_changes_missing";
 
 /// The result with the data that has been fetched so far.
 struct Draft<'a> {
@@ -66,8 +73,9 @@ pub(super) async fn find(
         }
     }
 
-    if let Some(age_ms) = nvd_age_max_ms(query, &draft.matches) {
-        draft.update(database.add_latest(session, &cves, text::now().plus_ms(-age_ms)).await?);
+    let oldest = nvd_age_max_ms(query, &draft.matches).map(|age_ms| text::now().plus_ms(-age_ms));
+    if let Some(oldest) = oldest {
+        draft.update(database.add_latest(session, &cves, oldest).await?);
     }
 
     let needs_go = demand.is_gated && draft.lacks_go_advisories(&scopes);
@@ -82,17 +90,23 @@ pub(super) async fn find(
              once, add --fetch-nvd or a CI gate such as --fail-on",
         );
     }
+
+    if let Some((_, fetched)) = stored_nvd(&draft.advisories.dataset, &cves)
+        && Some(fetched) < oldest
+    {
+        draft.report_missing_changes(session, fetched);
+    }
     Ok((draft.advisories, draft.matches))
 }
 
-/// Fetches the data that an image will probably need, while its layers are pulled.
-pub(super) async fn prefetch(
+/// Finishes `reading` an image, and meanwhile fetches the data that it will probably need.
+pub(super) async fn prefetch_during(
+    reading: impl Future<Output = Result<Content, Failure>> + Unpin,
     session: &Session,
     database: &OnDemandDatabase<'_>,
     criteria: Criteria<'_>,
     config: &ImageConfig,
-) {
-    let demand = criteria.demand();
+) -> Result<Content, Failure> {
     let mut scopes = super::forecast::likely_scopes(config);
 
     // A guess does not justify the minutes that NVD's own host takes.
@@ -100,11 +114,36 @@ pub(super) async fn prefetch(
         scopes.remove(&Scope::Cpe);
     }
     scopes.extend(requests_nvd(criteria.args, criteria.policy).then_some(Scope::Cpe));
-
-    if !scopes.is_empty() {
-        // `find` reports the error if the scan needs this data.
-        let _ = database.get(session, &scopes, demand).await;
+    if scopes.is_empty() {
+        return reading.await;
     }
+
+    // `find` reports an error of this download if the scan needs the data.
+    let download = Box::pin(database.get(session, &scopes, criteria.demand()));
+    let (content, download) = match select(download, reading).await {
+        Either::Left((_, reading)) => return reading.await,
+        Either::Right((content, download)) => (content?, download),
+    };
+
+    if needs_all(&content.sbom, &scopes, criteria) {
+        let _ = download.await;
+    } else {
+        // `find` resumes the documents that it needs.
+        drop(download);
+        database.wait_for_parsers().await?;
+    }
+    Ok(content)
+}
+
+fn needs_all(sbom: &Sbom, guessed: &BTreeSet<Scope>, criteria: Criteria<'_>) -> bool {
+    let options = criteria.args.match_options();
+    let mut needed = needed_scopes(sbom, &options);
+    if requests_nvd(criteria.args, criteria.policy) || needs_nvd(sbom, &options) {
+        needed.insert(Scope::Cpe);
+    }
+
+    // A guess may name only the major release.
+    guessed.iter().all(|guess| needed.iter().any(|scope| scope.label().starts_with(&guess.label())))
 }
 
 fn requests_nvd(args: &ScanArgs, policy: Option<&Policy>) -> bool {
@@ -137,9 +176,21 @@ impl<'a> Draft<'a> {
     }
 
     fn update(&mut self, dataset: Arc<Dataset>) {
-        if dataset.generation() != self.matches.generation {
+        // The same generation may have newer fetch times.
+        if dataset.manifest() != self.advisories.dataset.manifest() {
             *self = Self::new(self.query, dataset);
         }
+    }
+
+    fn report_missing_changes(&mut self, session: &Session, fetched: Timestamp) {
+        let what = format!(
+            "NVD's changes since {fetched} are not available, so newer CVEs and ratings may be missing"
+        );
+        session.ui.warn(&what);
+        self.matches.problems.push(Problem::info(NVD_CHANGES_MISSING, "", what));
+
+        let rated = self.advisories.cves_to_rate(&self.query.content.sbom, self.query.options);
+        self.advisories.outdated_ratings = (!rated.is_empty()).then_some(fetched);
     }
 
     fn lacks_nvd(&self) -> bool {

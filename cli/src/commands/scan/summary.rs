@@ -13,7 +13,7 @@ use kedge_layers::tree::PATHS_EXCLUDED;
 use kedge_matcher::{GO_BY_VERSION, KERNEL_HEADERS_SUPPRESSED, OS_BY_NVD};
 
 /// Problem codes that are not gaps but are still shown.
-const REMARKS: [&str; 10] = [
+const REMARKS: [&str; 11] = [
     kedge_artifact::problem::EXECUTABLES_CUT,
     PATHS_EXCLUDED,
     kedge_layers::test_data::DEVELOPMENT_DIRECTORIES,
@@ -22,6 +22,7 @@ const REMARKS: [&str; 10] = [
     kedge_sbom::MODULE_NOT_STATED,
     kedge_sbom::OWNER_NOT_STATED,
     kedge_matcher::VENDOR_RECORDS_MISSING,
+    super::on_demand::NVD_CHANGES_MISSING,
     GO_BY_VERSION,
     OS_BY_NVD,
 ];
