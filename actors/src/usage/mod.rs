@@ -10,6 +10,7 @@ mod releases;
 mod workloads;
 
 pub(crate) use marks::update_marks;
+pub use releases::{SupportedRelease, supported_releases};
 pub use workloads::{Recency, ReportCache};
 
 use crate::limits::RECENT_USE_MS;

@@ -11,12 +11,57 @@ use kedge_state::application::{self, ArtifactTarget};
 use kedge_state::row::StateError;
 use kedge_state::{build, image, usage};
 use kedge_storage::kv::View;
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
+use std::fmt;
 
 type Read<T> = Result<T, StateError>;
 
-/// Assets that stand for all images of their newest index.
-type SelectedAssets = Vec<(Digest, UseReason)>;
+/// A supported version of an application. It is displayed as `NAME@VERSION`.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct SupportedRelease {
+    pub application_name: String,
+    pub version_name: String,
+    pub application_id: String,
+    pub version_id: String,
+}
+
+impl fmt::Display for SupportedRelease {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}@{}", self.application_name, self.version_name)
+    }
+}
+
+/// The supported releases of each asset that has any, on all platforms.
+///
+/// Reads all versions of the account, so call it once for many assets.
+pub fn supported_releases(
+    view: &dyn View,
+    account: &AccountName,
+) -> Read<HashMap<Digest, BTreeSet<SupportedRelease>>> {
+    let mut released = Vec::new();
+    let mut without_index = Vec::new();
+    for (version, release) in supported_versions(view, account)? {
+        for association in application::artifacts(view, &version)? {
+            let Some(asset) = asset_of(view, account, &association.artifact)? else { continue };
+
+            if let Some(image) = image::brief(view, account, &asset)?
+                && let Some(index) = usage::released_index(view, &version, &association, &image)?
+            {
+                let digests = index.images.into_iter().map(|(digest, _)| digest).chain([asset]);
+                released.extend(digests.map(|digest| (digest, release.clone())));
+            } else {
+                without_index.push((asset, release.clone()));
+            }
+        }
+    }
+    released.extend(with_platforms(view, account, without_index)?);
+
+    let mut releases: HashMap<Digest, BTreeSet<SupportedRelease>> = HashMap::new();
+    for (asset, release) in released {
+        releases.entry(asset).or_default().insert(release);
+    }
+    Ok(releases)
+}
 
 /// Ignores admissions before `since`.
 pub(super) fn add(
@@ -25,73 +70,68 @@ pub(super) fn add(
     account: &AccountName,
     since: Timestamp,
 ) -> Read<()> {
-    let mut assets = add_releases(in_use, view, account)?;
-    assets
-        .extend(build::pins(view, account)?.into_iter().map(|pin| (pin.image, UseReason::Pinned)));
+    for (asset, releases) in supported_releases(view, account)? {
+        for release in releases {
+            in_use.insert(asset, UseReason::Released(release.to_string()));
+        }
+    }
+
+    let pins = build::pins(view, account)?.into_iter();
+    let mut assets: Vec<_> = pins.map(|pin| (pin.image, UseReason::Pinned)).collect();
 
     let admissions = usage::admissions(view, account)?.into_iter().filter(|it| it.at >= since);
     assets.extend(admissions.map(|admission| (admission.image, UseReason::Admitted)));
 
-    add_with_platforms(in_use, view, account, assets)
-}
-
-fn add_with_platforms(
-    in_use: &mut AssetsInUse,
-    view: &dyn View,
-    account: &AccountName,
-    assets: SelectedAssets,
-) -> Read<()> {
-    let mut indexes: HashMap<Digest, Vec<UseReason>> = HashMap::new();
-    let mut repositories = HashSet::new();
-    for (asset, reason) in assets {
-        if let Some(image) =
-            image::brief(view, account, &asset)?.filter(|it| it.parent_digest != asset)
-        {
-            indexes.entry(image.parent_digest).or_default().push(reason.clone());
-            repositories.extend(image.tags.into_iter().map(|tag| (tag.registry, tag.repository)));
-        }
+    for (asset, reason) in with_platforms(view, account, assets)? {
         in_use.insert(asset, reason);
-    }
-
-    for (registry, repository) in &repositories {
-        for image in image::of_repository(view, account, (registry, repository))? {
-            let reasons = indexes.get(&image.parent_digest).into_iter().flatten();
-            reasons.for_each(|reason| in_use.insert(image.digest, reason.clone()));
-        }
     }
     Ok(())
 }
 
-/// Adds the images of recorded indexes, and returns the other artifacts.
-fn add_releases(
-    in_use: &mut AssetsInUse,
+/// Adds the other images of each asset's newest index, with the asset's value.
+fn with_platforms<T: Clone>(
     view: &dyn View,
     account: &AccountName,
-) -> Read<SelectedAssets> {
-    let mut assets = Vec::new();
-    for (version, reason) in supported_versions(view, account)? {
-        for association in application::artifacts(view, &version)? {
-            let Some(asset) = asset_of(view, account, &association.artifact)? else { continue };
+    mut assets: Vec<(Digest, T)>,
+) -> Read<Vec<(Digest, T)>> {
+    let mut indexes: HashMap<Digest, Vec<T>> = HashMap::new();
+    let mut repositories = HashSet::new();
+    for (asset, value) in &assets {
+        if let Some(image) =
+            image::brief(view, account, asset)?.filter(|it| it.parent_digest != *asset)
+        {
+            indexes.entry(image.parent_digest).or_default().push(value.clone());
+            repositories.extend(image.tags.into_iter().map(|tag| (tag.registry, tag.repository)));
+        }
+    }
 
-            if let Some(image) = image::brief(view, account, &asset)?
-                && let Some(index) = usage::released_index(view, &version, &association, &image)?
-            {
-                let digests = index.images.into_iter().map(|(digest, _)| digest).chain([asset]);
-                digests.for_each(|digest| in_use.insert(digest, reason.clone()));
-            } else {
-                assets.push((asset, reason.clone()));
-            }
+    for (registry, repository) in &repositories {
+        for image in image::of_repository(view, account, (registry, repository))? {
+            let values = indexes.get(&image.parent_digest).into_iter().flatten();
+            assets.extend(values.map(|value| (image.digest, value.clone())));
         }
     }
     Ok(assets)
 }
 
-fn supported_versions(view: &dyn View, account: &AccountName) -> Read<Vec<(Version, UseReason)>> {
+fn supported_versions(
+    view: &dyn View,
+    account: &AccountName,
+) -> Read<Vec<(Version, SupportedRelease)>> {
     let mut supported = Vec::new();
     for application in application::list(view, account)? {
         for version in application::versions(view, account, &application.id)? {
-            let reason = UseReason::Released(format!("{}@{}", application.name, version.name));
-            supported.extend(build::is_supported(view, &version)?.then_some((version, reason)));
+            if !build::is_supported(view, &version)? {
+                continue;
+            }
+
+            let release = SupportedRelease {
+                application_name: application.name.clone(),
+                version_name: version.name.clone(),
+                application_id: application.id.clone(),
+                version_id: version.id.clone(),
+            };
+            supported.push((version, release));
         }
     }
     Ok(supported)
