@@ -174,6 +174,9 @@ pub const INVENTORY_INTERVAL: Duration = Duration::from_secs(3_600);
 /// How long a query waits for unindexed images. Recently added images are indexed almost
 /// immediately. If the whole index was lost, responses state how many images they cover.
 pub const INDEX_WAIT_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a search by vulnerability waits for unmatched images and for a feed update. The response
+/// then states how many images it covers, before a typical proxy times out.
+pub const SEARCH_MATCHING_TIMEOUT: Duration = Duration::from_secs(20);
 /// With more unindexed images, queries do not wait. About this many can be indexed during the wait.
 pub const INDEX_BACKLOG_MAX: usize = 1_000;
 /// How long background matching keeps an account's findings locked before it lets queries run.
