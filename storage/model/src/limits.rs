@@ -401,6 +401,10 @@ pub const TOPICS_MAX: usize = 6;
 pub const TOPIC_RESOURCES_MAX: usize = 8;
 /// See [`TOPICS_MAX`].
 pub const TOPIC_VULNERABILITIES_MAX: usize = 20;
+/// Supported releases that a topic names. See [`TOPICS_MAX`].
+pub const TOPIC_RELEASES_MAX: usize = 5;
+/// Bytes of each of these names. A longer name ends with an ellipsis.
+pub const TOPIC_RELEASE_BYTES_MAX: usize = 48;
 
 /// STIG evaluations per image: one a day for a quarter.
 pub const STIGS_PER_IMAGE_MAX: usize = 100;
