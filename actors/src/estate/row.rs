@@ -4,6 +4,7 @@
 use kedge_artifact::distro::Distro;
 use kedge_artifact::go::GoCode;
 use kedge_artifact::package::{Package, PackageDetails, PackageId, PackageKind};
+use kedge_artifact::problem::{Problem, ProblemSeverity};
 use kedge_artifact::sbom::Sbom;
 use kedge_estate::Entry;
 use kedge_policy::fingerprint::short_hash;
@@ -46,7 +47,7 @@ pub(crate) struct System {
 impl Stored for Row {
     /// Increment on any change to the row's types or to its terms. The index directory is named
     /// after the version, so the index is then rebuilt.
-    const VERSION: u8 = 9;
+    const VERSION: u8 = 10;
     const NAME: &'static str = "row of the estate";
 }
 
@@ -124,14 +125,9 @@ impl Surroundings {
 
     /// Products are spread over many terms, because the index reads a term's rows at once.
     fn entries(&self) -> impl Iterator<Item = Entry> {
-        let entry = |term: String, hash: u64| Entry {
-            term,
-            row: hash.to_le_bytes().to_vec(),
-            also: Vec::new(),
-        };
         let products =
-            self.products.iter().map(move |it| entry(format!("{PRODUCT}{:02x}", it % 256), *it));
-        products.chain(self.go_programs.map(|hash| entry(GO_PROGRAMS.to_owned(), hash)))
+            self.products.iter().map(|it| hash_entry(format!("{PRODUCT}{:02x}", it % 256), *it));
+        products.chain(self.go_programs.map(|hash| hash_entry(GO_PROGRAMS.to_owned(), hash)))
     }
 
     /// Restores a part from a row of the index. Ignores the rows of other terms.
@@ -143,6 +139,10 @@ impl Surroundings {
             self.go_programs = Some(hash);
         }
     }
+}
+
+fn hash_entry(term: String, hash: u64) -> Entry {
+    Entry { term, row: hash.to_le_bytes().to_vec(), also: Vec::new() }
 }
 
 /// Term prefix for package names.
@@ -160,6 +160,21 @@ const LICENSE_NAMES: &str = "u:";
 const PRODUCT: &str = "p:";
 /// The term for [`Surroundings::go_programs`].
 const GO_PROGRAMS: &str = "g:";
+/// The term for [`unread_ids`].
+pub(crate) const UNREAD: &str = "q:";
+
+/// Identifies the gaps of an SBOM across builds. Words with digits are left out of a gap's place,
+/// because versions and hashes change with each build.
+pub(crate) fn unread_ids(sbom: &Sbom) -> BTreeSet<u64> {
+    let id = |problem: &Problem| {
+        let words = problem.place.split(|c: char| !c.is_alphanumeric());
+        let place: String = words.filter(|word| !word.contains(char::is_numeric)).collect();
+        short_hash(format!("{} {place}", problem.code).as_bytes())
+    };
+
+    let gaps = sbom.problems.iter().filter(|problem| problem.severity != ProblemSeverity::Info);
+    gaps.map(id).collect()
+}
 
 /// Returns the term for a package name. It is normalized, because users and feeds write both
 /// `Zope.Interface` and `zope-interface`.
@@ -242,11 +257,13 @@ pub(crate) fn entries(sbom: &Sbom) -> Result<Vec<Entry>, CodecError> {
     // Empty rows record which documents contain a license.
     let empty_rows = terms.into_iter().map(|term| Ok(Entry { term, ..Entry::default() }));
     let surroundings = Surroundings::of(sbom);
+    let unread = unread_ids(sbom).into_iter().map(|id| Ok(hash_entry(UNREAD.to_owned(), id)));
     sbom.packages
         .iter()
         .map(entry)
         .chain(empty_rows)
         .chain(surroundings.entries().map(Ok))
+        .chain(unread)
         .collect()
 }
 

@@ -355,7 +355,9 @@ mod tests {
 
     #[test]
     fn an_image_with_unread_files_fixes_nothing() {
-        let unread = ImageHits { gap_count: 1, ..ImageHits::default() };
+        let mut unread = ImageHits::default();
+        unread.unread.count = 1;
+
         assert_eq!(
             outcomes(&looked(&["CVE-1"]), false, &unread),
             [(1, false, NOT_CHECKED.to_owned())]

@@ -4,12 +4,12 @@ use super::FindingList;
 use super::asset::Asset;
 use super::cache::Cache;
 use super::coverage::{END_OF_LIFE, can_hide, gaps};
+use super::evidence::unread::UnreadFiles;
 use super::filter::{AssetFilter, FindingFilter};
 use super::query::{FindingQuery, Grouping};
 use super::record::{Record, State, stated};
 use super::row::FindingRow;
 use crate::estate::{Estate, off_thread};
-use crate::images::results::gap_count;
 use crate::limits::INDEX_WAIT_TIMEOUT;
 use crate::runtime::fault::Fault;
 use kedge_artifact::advisory::{FixState, SeverityRank};
@@ -124,8 +124,7 @@ pub(crate) struct ImageHits {
     pub(crate) closed: Vec<Arc<Hit>>,
     /// Descriptions of the packages that were not matched against any data.
     pub(crate) gaps: BTreeSet<String>,
-    /// Number of gaps in the analysis.
-    pub(crate) gap_count: u32,
+    pub(crate) unread: UnreadFiles,
 }
 
 impl ImageHits {
@@ -135,7 +134,7 @@ impl ImageHits {
             kind.is_os() && gap.starts_with(END_OF_LIFE) && !predecessor.gaps.contains(gap)
         };
 
-        self.gap_count <= predecessor.gap_count
+        self.unread.are_known_from(&predecessor.unread)
             && !self.gaps.iter().any(|gap| can_hide(gap, kind) || is_other_ended_release(gap))
     }
 
@@ -255,12 +254,16 @@ impl Estate {
             }
         };
         let statements = self.matcher.statements(&*stored, None).await?;
+        let sbom = self.results.sbom_with(&*stored, &statements.attached).await?;
         let loader = self.loader(account);
         let matches = loader.matches(&*stored, Some(Arc::clone(data)), statements).await?;
 
         let mut result = ImageHits {
             gaps: gaps(&matches).collect(),
-            gap_count: stored.result().map_or(0, gap_count),
+            unread: stored
+                .result()
+                .map(|result| UnreadFiles::of(result, &sbom))
+                .unwrap_or_default(),
             ..ImageHits::default()
         };
         for record in stated(&matches.findings, &matches.suppressed).map(Record::new) {
@@ -290,7 +293,7 @@ fn by_image(cache: &Cache, scope: &Numbers, filter: &FindingFilter) -> HashMap<D
         }
     }
     for number in &table.sets.with_unread_files & scope {
-        all.entry(number).or_default().gap_count = table.asset(number).gap_count;
+        all.entry(number).or_default().unread = table.unread.of(number).clone();
     }
 
     let take = |number| (table.asset(number).digest, all.remove(&number).unwrap_or_default());

@@ -283,6 +283,8 @@ impl Cache {
         account: &AccountName,
         filter: &AssetFilter,
     ) -> Result<Vec<(u32, Arc<Asset>)>, Fault> {
+        self.table.read_unread_files(&indexer.index)?;
+
         let Some(data) = self.table.data.clone() else { return Ok(Vec::new()) };
         let pending = self.pending(&self.needed(filter));
         let images = self.index_candidates(&pending);

@@ -1,6 +1,8 @@
 //! A finding is *fixed* only with evidence: a successor that was checked for it lacks it, and no
 //! current asset of its repository has it.
 
+pub(super) mod unread;
+
 use super::asset::Asset;
 use super::coverage::{END_OF_LIFE, can_hide};
 use super::record::State;
@@ -26,7 +28,7 @@ impl Table {
         gaps.fold(assets - &self.checked, |all, (_, set)| all | (set & assets))
     }
 
-    /// Returns true if a successor has more unread files than its predecessor, or has moved to a release
+    /// Returns true if a successor has an unread file that its predecessor lacks, or has moved to a release
     /// that has ended. A gap that both have did not hide the predecessor's findings.
     pub(super) fn has_new_gap(
         &self,
@@ -42,7 +44,12 @@ impl Table {
                 .any(|(gap, set)| gap.starts_with(END_OF_LIFE) && set.contains(successor))
         };
 
-        new.gap_count > old.map_or(0, |old| old.gap_count)
+        let has_other_unread_files = new.has_unread_files
+            && predecessor.is_none_or(|old| {
+                old != successor && !self.unread.of(successor).are_known_from(self.unread.of(old))
+            });
+
+        has_other_unread_files
             || is_os_package && old.is_none_or(|old| old.distro != new.distro) && has_ended()
     }
 

@@ -2,6 +2,7 @@
 
 use super::asset::{Asset, AssetKind};
 use super::dates::Dates;
+use super::evidence::unread::UnreadByAsset;
 use super::record::{Adjustment, Match, Record};
 use super::shared::SharedMatches;
 use super::snapshot::Fingerprints;
@@ -33,6 +34,7 @@ pub(super) struct Table {
     numbers: HashMap<Digest, u32>,
     free: Vec<u32>,
     pub(super) sets: AssetSets,
+    pub(super) unread: UnreadByAsset,
     repositories: HashMap<String, Vec<u32>>,
     /// The assets that were added, renamed, annotated or deleted since the set was last cleared.
     pub(super) changed: Numbers,
@@ -214,13 +216,15 @@ impl Table {
 
     /// Drops all findings, and keeps the assets with their numbers.
     pub(super) fn clear_findings(&mut self) {
-        let Self { assets, numbers, free, sets, repositories, changed, package_names, .. } =
-            std::mem::take(self);
+        let Self {
+            assets, numbers, free, sets, unread, repositories, changed, package_names, ..
+        } = std::mem::take(self);
         *self = Self {
             assets,
             numbers,
             free,
             sets,
+            unread,
             repositories,
             changed,
             package_names,
@@ -280,6 +284,7 @@ impl Table {
         }
         self.changed.insert(number);
         self.sets.set(number, Some(&asset));
+        self.unread.reset(number, asset.gap_count);
         self.numbers.insert(asset.digest, number);
         self.assets[number as usize] = Some(asset);
     }
@@ -295,6 +300,7 @@ impl Table {
         }
         self.changed.insert(number);
         self.sets.set(number, None);
+        self.unread.reset(number, 0);
         self.numbers.remove(&asset.digest);
         Some(asset)
     }

@@ -249,7 +249,7 @@ async fn a_deleted_image_closes_its_ticket_without_a_fix() {
 }
 
 #[tokio::test]
-async fn only_a_further_unread_file_prevents_a_fix() {
+async fn only_a_new_unread_file_prevents_a_fix() {
     let image = |archives: &[&str], packages: &[(&str, &str)]| {
         let files: Vec<(&str, &[u8])> =
             archives.iter().map(|path| (*path, &b"PK\x03\x04 truncated"[..])).collect();
@@ -259,11 +259,13 @@ async fn only_a_further_unread_file_prevents_a_fix() {
     fixture.add_image(REPOSITORY, &image(&["a.jar"], &[DJANGO])).await;
     fixture.create_ticket("").await;
 
-    fixture.add_image(REPOSITORY, &image(&["a.jar", "b.jar"], &[REQUESTS])).await;
-    assert_eq!(fixture.list("state=fixed").await["finding_count"], 0);
-    assert!(fixture.ticket_findings().await.is_partial);
+    for archives in [&["a.jar", "b.jar"][..], &["b.jar"]] {
+        fixture.add_image(REPOSITORY, &image(archives, &[REQUESTS])).await;
+        assert_eq!(fixture.list("state=fixed").await["finding_count"], 0);
+        assert!(fixture.ticket_findings().await.is_partial);
+    }
 
-    fixture.add_image(REPOSITORY, &image(&["a.jar"], &[REQUESTS])).await;
+    fixture.add_image(REPOSITORY, &image(&["a-1.1.jar"], &[REQUESTS])).await;
     assert_eq!(fixture.list("state=fixed").await["finding_count"], 1);
     assert!(!fixture.ticket_findings().await.is_partial);
 }
