@@ -46,7 +46,7 @@ pub(super) struct CachedFindings {
 }
 
 impl Stored for CachedFindings {
-    const VERSION: u8 = 2;
+    const VERSION: u8 = 3;
     const NAME: &'static str = "findings for previews";
 }
 
@@ -145,6 +145,8 @@ fn finding(finding: &Finding) -> Finding {
             record: String::new(),
             related: Vec::new(),
             assumed: String::new(),
+            // The due date of a renamed package depends on it.
+            source_name: finding.why.source_name.clone(),
         },
     };
     Finding {

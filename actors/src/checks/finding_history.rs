@@ -98,7 +98,9 @@ impl RepositoryHistory {
         // Before cluster version 23, sightings were recorded without names.
         for image in shared.handle.read(|view| earlier_images(view, asset))? {
             match results.sbom(&image).await {
-                Ok(sbom) => self.package_names.extend(sbom.packages.iter().flat_map(names_of)),
+                Ok(sbom) => {
+                    self.package_names.extend(sbom.packages.iter().filter_map(recorded_name))
+                }
                 Err(error) if error.is_lost_document() => {}
                 Err(error) => return Err(error),
             }
@@ -115,15 +117,12 @@ impl RepositoryHistory {
     }
 }
 
-/// Returns the name of an OS package in each lineage that its findings can have. An advisory lists
-/// either the source or the binary package.
-pub(crate) fn names_of(package: &Package) -> impl Iterator<Item = PackageName> {
-    let source = package.source.iter().map(|source| &source.name);
-    let listed =
-        source.chain([&package.name]).filter(|name| package.kind.is_os() && !name.is_empty());
+/// Returns the name of an OS package with its lineage.
+pub(crate) fn recorded_name(package: &Package) -> Option<PackageName> {
+    let source = package.source.as_ref().map(|source| &source.name).filter(|name| !name.is_empty());
 
-    listed.map(|name| PackageName {
-        lineage: lineage(package.kind, name),
+    package.kind.is_os().then(|| PackageName {
+        lineage: lineage(package.kind, source.unwrap_or(&package.name)),
         name: package.name.clone(),
     })
 }

@@ -106,6 +106,7 @@ fn finding(index: usize, package: &Package) -> Finding {
             record: id.clone(),
             related: Vec::new(),
             assumed: String::new(),
+            source_name: String::new(),
         },
         vulnerability: id,
     };

@@ -160,6 +160,9 @@ pub struct MatchEvidence {
     /// nothing was assumed.
     #[serde(default)]
     pub assumed: String,
+    /// The source package of an OS package, whichever name the advisory lists. Empty for other packages.
+    #[serde(default)]
+    pub source_name: String,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]

@@ -16,8 +16,7 @@ pub struct FindingIdentity<'a> {
     pub cves: &'a [String],
     pub kind: PackageKind,
     pub package: &'a str,
-    /// The name under which the advisory lists an OS package, which is usually its source package.
-    /// Empty stands for `package`.
+    /// The source package of an OS package. Empty stands for `package`.
     pub source: &'a str,
 }
 
@@ -30,7 +29,7 @@ impl PackageFinding {
             cves: &self.cves,
             kind: self.package_kind,
             package: &self.package_name,
-            source: &self.why.searched_name,
+            source: &self.why.source_name,
         }
     }
 }

@@ -15,6 +15,7 @@ use crate::cache::Texts;
 use crate::examine::{Examiner, Hit, PackageRows};
 use crate::ids::{self, Ids};
 use crate::matchers::java::{self, Evidence};
+use crate::matchers::os::source_name;
 use crate::rating::Ratings;
 use crate::{fix, risk, severity};
 
@@ -236,6 +237,7 @@ fn draft(
                 true => Evidence::of(package).assumption(first.name()),
                 false => java::doubt(package, lookup).to_owned(),
             },
+            source_name: if package.kind.is_os() { source_name(package) } else { "" }.to_owned(),
         },
     };
     Draft { finding: Arc::new(finding), same, undecided, is_rejected: OnceLock::new() }

@@ -3,7 +3,7 @@
 
 use super::cache::Cache;
 use super::table::{Entry, Table};
-use crate::checks::finding_history::names_of;
+use crate::checks::finding_history::recorded_name;
 use crate::estate::indexer::fault;
 use crate::estate::row::{NAME, Row};
 use crate::estate::{Estate, off_thread};
@@ -124,7 +124,7 @@ fn indexed_names(index: &Index, documents: &Numbers) -> Result<PackageNames, Fau
         if term.starts_with(NAME.as_bytes())
             && let Ok(row) = Row::decode(row)
         {
-            names.extend(names_of(&row.package));
+            names.extend(recorded_name(&row.package));
         }
     });
 

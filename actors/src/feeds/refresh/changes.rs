@@ -175,6 +175,7 @@ mod tests {
                 record: String::new(),
                 related: Vec::new(),
                 assumed: String::new(),
+                source_name: String::new(),
             },
         };
         Finding {

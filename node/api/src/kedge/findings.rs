@@ -291,6 +291,9 @@ pub struct Why {
     /// declare one. Starts with `in doubt` if the only evidence is a name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub assumed: Option<String>,
+    /// The source package of an OS package, if it differs from `searched_name`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source_name: Option<String>,
 }
 
 /// A match that was suppressed.

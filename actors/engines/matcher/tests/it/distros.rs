@@ -2,7 +2,7 @@
 
 use kedge_artifact::advisory::{FixState, Level, Verdict, VulnerabilityStatus};
 use kedge_artifact::finding::MatchRule;
-use kedge_artifact::package::PackageKind::{Apk, Deb};
+use kedge_artifact::package::PackageKind::{Apk, Deb, Rpm};
 use kedge_matcher::{MatchOptions, find_matches};
 
 use crate::fixture::*;
@@ -55,6 +55,22 @@ fn rows_about_sources_and_binaries_do_not_cross() {
     let result = matches(distro("debian", "12"), vec![tool], &feed);
     assert_eq!(found(&result), ["CVE-binary tool"]);
     assert_eq!(result.findings[0].why.rule, MatchRule::Distro);
+}
+
+#[test]
+fn a_renamed_package_continues_its_finding_although_advisories_list_binaries() {
+    let feed = feed(vec![
+        row("almalinux:8", "platform-python", "CVE-1"),
+        row("almalinux:9", "python3", "CVE-1"),
+    ]);
+    let finding = |release, name, source_name| {
+        let installed = source(package(Rpm, name, "3.6-1"), source_name, None);
+        matches(distro("almalinux", release), vec![installed], &feed).findings.remove(0)
+    };
+
+    let earlier = finding("8", "platform-python", "python3");
+    let later = finding("9", "python3", "python3.9");
+    assert!(later.identity().continues(earlier.identity()));
 }
 
 #[test]

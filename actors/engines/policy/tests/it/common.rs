@@ -116,6 +116,7 @@ pub(crate) fn finding(
             record: id.into(),
             related: vec![],
             assumed: String::new(),
+            source_name: String::new(),
         },
     };
     Finding { package: package.id, path: path.into(), vex: None, shared: shared.into() }

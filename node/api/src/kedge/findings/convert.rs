@@ -19,7 +19,7 @@ impl api::Finding {
             cves: &self.cves,
             kind: *PackageKind::ALL.iter().find(|kind| kind.as_str() == self.package.kind)?,
             package: &self.package.name,
-            source: &self.why.searched_name,
+            source: self.why.source_name.as_ref().unwrap_or(&self.why.searched_name),
         })
     }
 }
@@ -82,6 +82,8 @@ fn why(finding: &Finding) -> api::Why {
         record: finding.why.record.clone(),
         related: finding.why.related.clone(),
         assumed: Some(finding.why.assumed.clone()).filter(|text| !text.is_empty()),
+        source_name: Some(finding.why.source_name.clone())
+            .filter(|name| !name.is_empty() && *name != finding.why.searched_name),
     }
 }
 
