@@ -13,6 +13,9 @@ use kedge_version::Scheme;
 use std::cmp::Ordering;
 use std::collections::{HashMap, HashSet};
 
+pub(crate) const END_OF_LIFE: &str = "distro_end_of_life";
+const DATA_MISSING: &str = "advisory_data_missing";
+
 /// The layers of an image that belong to its base. Empty if the base is unknown.
 #[derive(Clone)]
 pub(crate) struct BaseLayers(HashSet<Digest>);
@@ -58,6 +61,9 @@ pub(crate) struct Rebased {
     pub(crate) own_os_count: usize,
     /// False if the tags show that the major or minor version changes.
     pub(crate) is_in_series: bool,
+    /// Whether the rebuild moves to another release that has ended. Its advisories may omit a
+    /// vulnerability that it still has.
+    pub(crate) is_other_ended_release: bool,
 }
 
 impl Rebased {
@@ -83,8 +89,8 @@ pub fn is_newer_tag(current: &str, candidate: &str) -> bool {
     words(current) == words(candidate) && to[..shared] >= from[..shared]
 }
 
-/// Returns the candidates that lower the risk: those in the current release series first, then by
-/// risk. Adds notes about the rejected candidates.
+/// Returns the candidates that lower the risk: those in the current release series first, then those
+/// on a supported release, then by risk. Adds notes about the rejected candidates.
 pub(crate) fn compare(
     asset: &Asset<'_>,
     checks: &Checks<'_>,
@@ -105,11 +111,23 @@ pub(crate) fn compare(
         let matches = (checks.find)(&sbom);
         let layers = BaseLayers::of(&sbom, candidate.sbom.target.layers.len());
         let is_in_series = is_in_series(base.name, candidate.name, asset.sbom, candidate.sbom);
-        let rebased =
-            Rebased { candidate: index, sbom, matches, layers, own_os_count, is_in_series };
+        let gaps = matches.gaps(&sbom);
+        let is_other_ended_release = gaps
+            .iter()
+            .any(|gap| gap.code == END_OF_LIFE && !known.iter().any(|it| is_same(it, gap)));
+        let rebased = Rebased {
+            candidate: index,
+            sbom,
+            matches,
+            layers,
+            own_os_count,
+            is_in_series,
+            is_other_ended_release,
+        };
+
         // An image that was not checked has few findings, and must not look like a good base.
-        let is_new = |gap: &Problem| gap.is_gap() && known.iter().all(|it| it.code != gap.code);
-        match rebased.matches.gaps(&rebased.sbom).into_iter().find(is_new) {
+        let is_new = |gap: &Problem| gap.is_gap() && !known.iter().any(|it| is_alike(it, gap));
+        match gaps.into_iter().find(is_new) {
             Some(gap) => reject(&format!("it was not completely checked ({})", gap.message)),
             None if rebased.risk() >= current => useless.push(candidate.name),
             None => better.push(rebased),
@@ -125,8 +143,19 @@ pub(crate) fn compare(
     if asset.candidates.len() > BASE_CANDIDATES_MAX {
         notes.push(format!("Only the first {BASE_CANDIDATES_MAX} base images were compared."));
     }
-    better.sort_by(|a, b| b.is_in_series.cmp(&a.is_in_series).then(a.risk().total_cmp(&b.risk())));
+
+    let rank = |rebased: &Rebased| (!rebased.is_in_series, rebased.is_other_ended_release);
+    better.sort_by(|a, b| rank(a).cmp(&rank(b)).then(a.risk().total_cmp(&b.risk())));
     better
+}
+
+fn is_same(known: &Problem, gap: &Problem) -> bool {
+    known.code == gap.code && known.place == gap.place
+}
+
+/// Missing data for one ecosystem or release does not excuse missing data for another.
+fn is_alike(known: &Problem, gap: &Problem) -> bool {
+    if gap.code == DATA_MISSING { is_same(known, gap) } else { known.code == gap.code }
 }
 
 fn is_in_series(current: &str, candidate: &str, image: &Sbom, new_base: &Sbom) -> bool {

@@ -1,6 +1,6 @@
 //! Describes a change as a step of the plan.
 
-use crate::base::{Rebased, repository};
+use crate::base::{END_OF_LIFE, Rebased, repository};
 use crate::findings::{self, priority};
 use crate::gate::Assessment;
 use crate::input::Asset;
@@ -123,6 +123,15 @@ impl<'a> Describer<'a> {
                 to.label()
             ));
         }
+
+        if rebased.is_other_ended_release {
+            step.estimate = true;
+            step.notes.push(
+                "The new base image's distribution has also reached its end of life. A finding that \
+                 disappears may only be unreported there, so it will not count as fixed."
+                    .into(),
+            );
+        }
     }
 
     fn os_packages(&self, step: &mut FixStep, upgrades: &[Upgrade<'_>]) {
@@ -139,7 +148,7 @@ impl<'a> Describer<'a> {
             step.description.push_str(" Without a package manager, use a newer base image.");
         }
         let (_, matches) = scenario::start(self.scenario.asset, self.scenario.rebased);
-        if matches.problems.iter().any(|problem| problem.code == "distro_end_of_life") {
+        if matches.problems.iter().any(|problem| problem.code == END_OF_LIFE) {
             let note = "The distribution has reached its end of life, so its repositories may no \
                         longer offer these updates.";
             step.notes.push(note.into());

@@ -2,7 +2,7 @@
 
 use crate::fixture::*;
 use kedge_artifact::advisory::SeverityRank;
-use kedge_artifact::package::Package;
+use kedge_artifact::package::{Package, PackageKind};
 use kedge_artifact::sbom::Sbom;
 use kedge_plan::{BaseCandidate, CurrentBase, is_newer_tag};
 use kedge_remedy::{FixPlan, PlanVerdict};
@@ -76,6 +76,52 @@ fn without_a_better_base_the_os_packages_are_upgraded() {
     assert_eq!(plan.after_required.verdict, Some(PlanVerdict::Passed));
     assert_eq!(plan.notes[1], "A rebuild on base:0 would not lower the risk.");
     assert!(plan.notes[0].starts_with("base:13 is not offered: it was not completely checked"));
+}
+
+/// Plans for an image on Debian 10, which has ended like Debian 11. The feed has no data for Debian 13.
+fn plan_from_ended_release(own: Vec<Package>, releases: &[&str]) -> FixPlan {
+    let on = |release: &str, mut sbom: Sbom| {
+        sbom.distro.as_mut().expect("a distribution").version_id = release.into();
+        sbom
+    };
+    let feed = feed().high("debian:10 curl", "CVE-2030-1", &[".."]).high(
+        "debian:11 git",
+        "CVE-2030-3",
+        &[".."],
+    );
+
+    let current = on("10", base("7.1-1"));
+    let sbom = on("10", image(vec![("7.1-1", current.packages.clone()), ("own", own)]));
+    let bases: Vec<_> =
+        releases.iter().map(|it| (format!("base:{it}"), on(it, base("7.1-2")))).collect();
+    let candidates: Vec<_> =
+        bases.iter().map(|(name, sbom)| BaseCandidate { name, digest: "", sbom }).collect();
+
+    let base =
+        Some(CurrentBase { name: "base:10", digest: "", layer_count: 1, sbom: Some(&current) });
+    Setup { base, candidates: &candidates, ..Setup::default() }.plan(&sbom, &feed)
+}
+
+#[test]
+fn a_supported_release_is_preferred_to_an_ended_one_with_fewer_findings() {
+    let plan = plan_from_ended_release(Vec::new(), &["11", "12"]);
+    assert_eq!(plan.steps[0].to, "base:12");
+}
+
+#[test]
+fn a_rebuild_on_another_ended_release_is_an_estimate() {
+    let step = plan_from_ended_release(Vec::new(), &["11"]).steps.remove(0);
+
+    assert!(step.estimate);
+    assert!(step.notes.last().unwrap().contains("will not count as fixed"), "{:?}", step.notes);
+}
+
+#[test]
+fn missing_data_for_an_ecosystem_does_not_excuse_a_base_without_data() {
+    let gem = package(PackageKind::Gem, "rack", "1.0.0", "/app/rack.gemspec");
+    let plan = plan_from_ended_release(vec![gem], &["13"]);
+
+    assert!(plan.notes[0].starts_with("base:13 is not offered"), "{:?}", plan.notes);
 }
 
 #[test]

@@ -134,8 +134,13 @@ impl AdvisorySource for Feed {
         Enrichment { kev: true, epss: true, nvd: true, end_of_life: true }
     }
 
-    fn end_of_life(&self, _: &str, _: &str) -> Option<EndOfLife> {
-        None
+    fn end_of_life(&self, product: &str, release: &str) -> Option<EndOfLife> {
+        (product == "debian" && ["10", "11"].contains(&release)).then(|| EndOfLife {
+            product: product.into(),
+            release: release.into(),
+            support_ends: None,
+            life_ends: Some(Timestamp(0)),
+        })
     }
 }
 
