@@ -290,11 +290,27 @@ impl<'a> Lines<'a> {
         match newer.tag.parsed.compare_versions(&older.tag.parsed) {
             // An image with the tags `1.2.3` and `1.2.4` is as current as its higher version.
             Some(Ordering::Greater) => !old_build.is_later_than(new_build, 0),
+            Some(Ordering::Equal) if counts_higher(&newer.tag.parsed, &older.tag.parsed) => {
+                !old_build.is_later_than(new_build, 0)
+            }
             Some(Ordering::Equal) => required_margin_ms(&newer.tag.parsed, &older.tag.parsed)
                 .is_some_and(|margin_ms| new_build.is_later_than(old_build, margin_ms)),
             Some(Ordering::Less) | None => false,
         }
     }
+}
+
+/// Returns true if the tags alone order two builds, as `build-8` and `build-7` do. A stamp may be a hash
+/// that consists of digits.
+fn counts_higher(new: &ParsedTag, old: &ParsedTag) -> bool {
+    let is_certain = |tag: &ParsedTag| {
+        tag.doubtful_counter.is_none() && tag.stamp.is_none() && !tag.is_preview()
+    };
+
+    is_certain(new)
+        && is_certain(old)
+        && new.counters.len() == old.counters.len()
+        && new.counters > old.counters
 }
 
 /// Returns how much later the build `new` must be to replace `old`, or `None` if their counters disagree.
@@ -474,6 +490,8 @@ mod tests {
             build.added_at_ms = [0, 60_000][position];
         };
         assert_eq!(replaced_with(&["0a1b2c3", "1a1b2c3"], together), NONE);
+        assert_eq!(replaced_with(&["python-311", "python-312"], together), NONE);
+        assert_eq!(replaced_with(&["build-7", "build-8"], together), [0]);
     }
 
     #[test]
