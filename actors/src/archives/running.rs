@@ -2,7 +2,7 @@
 
 use super::Archives;
 use crate::runtime::fault::Fault;
-use crate::runtime::shared::Shared;
+use crate::usage::containers;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::image::Platform;
 use kedge_artifact::reference::Reference;
@@ -102,44 +102,12 @@ impl RunningImages {
     }
 }
 
-/// The relevant part of an inventory document written by `kedge_app::runtime::inventory`.
-#[derive(Deserialize)]
-struct InventoryDocument {
-    #[serde(default)]
-    containers: Vec<Container>,
-}
-
 /// A container's image, as reported by an agent.
 #[derive(Clone, Default, PartialEq, Eq, Hash, Deserialize)]
 #[serde(default)]
 pub(crate) struct Container {
     pub(crate) image_tag: String,
     pub(crate) image_digest: String,
-}
-
-/// Returns the containers in the account's inventory reports that were last seen at or after
-/// `since`.
-pub(crate) async fn containers(
-    shared: &Shared,
-    account: &AccountName,
-    since: Timestamp,
-) -> Result<HashSet<Container>, Fault> {
-    let mut reports = shared.handle.read(|view| inventory::list(view, account))?;
-    reports.retain(|report| report.container_count > 0 && report.last_seen >= since);
-    let mut containers: HashSet<Container> = HashSet::new();
-    for report in reports {
-        let bytes = shared.get_document(report.document).await?;
-        let read: Result<InventoryDocument, _> = serde_json::from_slice(&bytes);
-        let read = read.map_err(|error| {
-            Fault::permanent(
-                "document_unreadable",
-                500,
-                format!("failed to parse inventory report: {error}"),
-            )
-        })?;
-        containers.extend(read.containers);
-    }
-    Ok(containers)
 }
 
 impl Archives {

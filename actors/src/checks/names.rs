@@ -28,7 +28,7 @@ pub struct ImageNames {
     pub current: Vec<String>,
     /// The tags that have moved to another image.
     pub former: Vec<String>,
-    /// The former tags under which the image still runs.
+    /// The former tags under which the image still runs, or is otherwise in use.
     pub running: Vec<String>,
 }
 
@@ -61,7 +61,7 @@ impl ImageNames {
         Ok(names)
     }
 
-    /// Like [`Self::read`], with the names under which the image runs.
+    /// Like [`Self::read`], with the names under which the image is in use.
     pub(crate) fn with_running(
         view: &dyn View,
         shared: &Shared,
@@ -284,25 +284,51 @@ fn released(
     released_at: Timestamp,
 ) -> Result<Vec<String>, StateError> {
     let names = ImageNames::read(view, image)?;
+    let moved = moved_since(view, image, &names, released_at)?;
 
+    // The tags are ordered from newest to oldest.
+    let current = [&names.current[..], &moved].concat();
+    let released = Names { current: &current, former: &names.former, running: &[] };
+    Ok(released.own().into_iter().map(str::to_owned).collect())
+}
+
+/// Returns an image's current tags, and the former tags that were among its own names at a past time.
+pub(crate) fn own_since(
+    view: &dyn View,
+    image: &Image,
+    at: Timestamp,
+) -> Result<Vec<String>, StateError> {
+    let names = ImageNames::read(view, image)?;
+    let moved = moved_since(view, image, &names, at)?;
+
+    let is_kept = |tag: &ImageTag| tag.detected_at <= at && names.current.contains(&tag.full_tag());
+    let had_tag = !moved.is_empty() || image.tags.iter().any(is_kept);
+    let earlier = if had_tag { moved } else { names.former };
+
+    Ok([names.current, earlier].concat())
+}
+
+/// Returns the former tags that pointed to the image at a past time.
+fn moved_since(
+    view: &dyn View,
+    image: &Image,
+    names: &ImageNames,
+    at: Timestamp,
+) -> Result<Vec<String>, StateError> {
     let mut moved = Vec::new();
     for name in names.former.iter().take(IMAGE_TAGS_MAX) {
         let Name { registry, repository, tag } = Name::of_full_tag(name);
         let row = tag::tag(view, &image.account, &registry, &repository, &tag)?;
         let mut history = row.into_iter().flat_map(|row| row.history);
 
-        // If the history does not reach back to the release, the tag may have pointed to the image.
-        let then = history.find(|(_, since)| *since <= released_at).map(|(digest, _)| digest);
+        // If the history does not reach back that far, the tag may have pointed to the image.
+        let then = history.find(|(_, since)| *since <= at).map(|(digest, _)| digest);
         let then = then.map(|digest| image::brief(view, &image.account, &digest)).transpose()?;
         if then.flatten().is_none_or(|then| then.parent_digest == image.parent_digest) {
             moved.push(name.clone());
         }
     }
-
-    // The tags are ordered from newest to oldest.
-    let current = [&names.current[..], &moved].concat();
-    let released = Names { current: &current, former: &names.former, running: &[] };
-    Ok(released.own().into_iter().map(str::to_owned).collect())
+    Ok(moved)
 }
 
 #[cfg(test)]

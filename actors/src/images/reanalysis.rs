@@ -7,7 +7,6 @@
 
 use crate::accounts;
 use crate::archives::RunningImages;
-use crate::archives::running::containers;
 use crate::images::analyzer::Analyzer;
 use crate::images::version;
 use crate::limits::{
@@ -17,6 +16,7 @@ use crate::limits::{
 use crate::registries::credentials;
 use crate::runtime::fault::Fault;
 use crate::runtime::shared::{Shared, blocking};
+use crate::usage::containers;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::reference::Reference;
 use kedge_artifact::time::Timestamp;

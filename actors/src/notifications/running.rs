@@ -1,9 +1,10 @@
 //! Determines whether an image is currently running, based on agents' reports.
 
-use crate::archives::running::{Container, RunningImages as Images, containers};
+use crate::archives::running::{Container, RunningImages as Images};
 use crate::limits::INVENTORY_CURRENT_MS;
 use crate::runtime::fault::Fault;
 use crate::runtime::shared::{Shared, blocking};
+use crate::usage::containers;
 use kedge_model::image::Image;
 use kedge_model::tokens::AccountName;
 use std::collections::{HashMap, HashSet};

@@ -21,6 +21,7 @@ use crate::runtime::cost::{Cost, TotalCost};
 use crate::runtime::fault::Fault;
 use crate::runtime::{duty, pinned};
 use crate::services::Services;
+use crate::usage::NameReader;
 use attempts::{Attempt, Attempts, VerdictKey};
 use division::Share;
 use freshness::AccountInputs;
@@ -62,6 +63,7 @@ pub(crate) struct Progress {
     /// The cluster version during these attempts.
     level: u32,
     alerts: alerts::Checked,
+    names: NameReader,
 }
 
 struct Idle {
@@ -144,6 +146,11 @@ async fn take_turn(
     }
 
     let revisions = alerts::Revisions::read(services);
+    let names = progress.names.update(&services.shared, account).await;
+    if let Err(error) = &names {
+        tracing::debug!(%account, %error, "failed to read the names of images in use");
+    }
+
     let scan = scan::scan(services, &current, &progress.attempts).await?;
     // A scan of a partial table mostly waits for matching, and a long pause would delay the verdicts.
     if !scan.is_partial {
@@ -151,7 +158,8 @@ async fn take_turn(
     }
     progress.attempts = scan.attempts;
 
-    if share.is_leader {
+    // A name that could not be read must not count as unused, which would close its alert.
+    if share.is_leader && names.is_ok() {
         alerts::store_unused_tags(services, &current, &scan.tags, scan.is_partial).await?;
     }
 

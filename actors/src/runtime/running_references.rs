@@ -1,4 +1,4 @@
-//! The references under which images run, as this node last read them from the agents' reports.
+//! The references under which images run or are otherwise in use, as this node last read them.
 //!
 //! Reading the reports is slow and asynchronous. Lists and the reconciler do that, and everything
 //! that selects an image's names reads the result here.
@@ -15,31 +15,49 @@ pub struct RunningReferences(Mutex<Known>);
 
 #[derive(Default)]
 struct Known {
-    accounts: HashMap<AccountName, References>,
+    /// Quick to read, so that a list reflects a report at once.
+    running: HashMap<AccountName, References>,
+    /// See [`crate::usage::NameReader`].
+    in_use: HashMap<AccountName, References>,
     changed: BTreeSet<(AccountName, Digest)>,
 }
 
 impl RunningReferences {
     pub(crate) fn of(&self, account: &AccountName, image: &Digest) -> BTreeSet<String> {
         let known = self.0.lock();
-        known.accounts.get(account).and_then(|it| it.get(image)).cloned().unwrap_or_default()
+        let accounts = [&known.running, &known.in_use].into_iter();
+
+        accounts.filter_map(|all| all.get(account)?.get(image)).flatten().cloned().collect()
     }
 
     pub(crate) fn set(&self, account: &AccountName, references: &References) {
-        let mut known = self.0.lock();
-        let before = known.accounts.remove(account).unwrap_or_default();
+        let Known { running, changed, .. } = &mut *self.0.lock();
+        changed.extend(replace(running, account, references));
+    }
 
-        let digests = before.keys().chain(references.keys());
-        let changed = digests.filter(|digest| before.get(digest) != references.get(digest));
-        known.changed.extend(changed.map(|digest| (account.clone(), *digest)));
-
-        if !references.is_empty() {
-            known.accounts.insert(account.clone(), references.clone());
-        }
+    pub(crate) fn set_in_use(&self, account: &AccountName, references: &References) {
+        let Known { in_use, changed, .. } = &mut *self.0.lock();
+        changed.extend(replace(in_use, account, references));
     }
 
     /// Returns the images whose references have changed since the last call.
     pub(crate) fn take_changed(&self) -> BTreeSet<(AccountName, Digest)> {
         std::mem::take(&mut self.0.lock().changed)
     }
+}
+
+/// Returns the images whose references have changed.
+fn replace(
+    accounts: &mut HashMap<AccountName, References>,
+    account: &AccountName,
+    references: &References,
+) -> Vec<(AccountName, Digest)> {
+    let before = accounts.remove(account).unwrap_or_default();
+    if !references.is_empty() {
+        accounts.insert(account.clone(), references.clone());
+    }
+
+    let digests = before.keys().chain(references.keys());
+    let changed = digests.filter(|digest| before.get(digest) != references.get(digest));
+    changed.map(|digest| (account.clone(), *digest)).collect()
 }

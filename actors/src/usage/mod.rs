@@ -3,18 +3,23 @@
 //!
 //! [`AssetsInUse::read`] is the only place that decides this. `workloads` has the evidence of agents,
 //! and `releases` that of users and webhooks. `marks` stores the result in the replicated state, from which lists
-//! and alerts read it. See `docs/decisions/054-assets-in-use.md`.
+//! and alerts read it, and `names` tells them under which names an image is used. See
+//! `docs/decisions/054-assets-in-use.md`.
 
 mod marks;
+mod names;
 mod releases;
 mod workloads;
 
 pub(crate) use marks::update_marks;
+pub(crate) use names::NameReader;
 pub use releases::{SupportedRelease, supported_releases};
+pub(crate) use workloads::containers;
 pub use workloads::{Recency, ReportCache};
 
 use crate::limits::RECENT_USE_MS;
 use crate::runtime::fault::Fault;
+use crate::runtime::running_references::References;
 use crate::runtime::shared::{Shared, blocking};
 use kedge_artifact::digest::Digest;
 use kedge_artifact::time::Timestamp;
@@ -45,6 +50,8 @@ pub(crate) const INPUTS: [Keyspace; 12] = [
 #[derive(Debug, Default)]
 pub struct AssetsInUse {
     reasons: HashMap<Digest, BTreeSet<UseReason>>,
+    /// The references by which workloads use each image.
+    references: References,
     /// Set if an agent's report is lost, so that further images may be in use.
     lost_report: Option<Fault>,
 }

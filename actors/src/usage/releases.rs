@@ -1,9 +1,10 @@
 //! The assets that were released, pinned or admitted, on all platforms. Blocks.
 
 use super::AssetsInUse;
+use crate::checks::names;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::time::Timestamp;
-use kedge_model::application::{Artifact, Version};
+use kedge_model::application::{Artifact, Association, Version};
 use kedge_model::asset::StoredAsset;
 use kedge_model::tokens::AccountName;
 use kedge_model::usage::UseReason;
@@ -38,29 +39,50 @@ pub fn supported_releases(
     view: &dyn View,
     account: &AccountName,
 ) -> Read<HashMap<Digest, BTreeSet<SupportedRelease>>> {
+    let mut releases: HashMap<Digest, BTreeSet<SupportedRelease>> = HashMap::new();
+    for (asset, release) in released_assets(view, account, |release, _| Ok(release.clone()))? {
+        releases.entry(asset).or_default().insert(release);
+    }
+    Ok(releases)
+}
+
+/// Returns the names under which the gates of supported releases check each image.
+pub(super) fn released_names(
+    view: &dyn View,
+    account: &AccountName,
+) -> Read<Vec<(Digest, Vec<String>)>> {
+    released_assets(view, account, |_, association| {
+        let target = application::resolve_artifact(view, account, &association.artifact)?;
+        names::of_member(view, association, &target)
+    })
+}
+
+/// Returns each asset of each supported release, with a value for the artifact that it belongs to.
+fn released_assets<T: Clone>(
+    view: &dyn View,
+    account: &AccountName,
+    value_of: impl Fn(&SupportedRelease, &Association) -> Read<T>,
+) -> Read<Vec<(Digest, T)>> {
     let mut released = Vec::new();
     let mut without_index = Vec::new();
     for (version, release) in supported_versions(view, account)? {
         for association in application::artifacts(view, &version)? {
             let Some(asset) = asset_of(view, account, &association.artifact)? else { continue };
+            let value = value_of(&release, &association)?;
 
             if let Some(image) = image::brief(view, account, &asset)?
                 && let Some(index) = usage::released_index(view, &version, &association, &image)?
             {
                 let digests = index.images.into_iter().map(|(digest, _)| digest).chain([asset]);
-                released.extend(digests.map(|digest| (digest, release.clone())));
+                released.extend(digests.map(|digest| (digest, value.clone())));
             } else {
-                without_index.push((asset, release.clone()));
+                without_index.push((asset, value));
             }
         }
     }
-    released.extend(with_platforms(view, account, without_index)?);
 
-    let mut releases: HashMap<Digest, BTreeSet<SupportedRelease>> = HashMap::new();
-    for (asset, release) in released {
-        releases.entry(asset).or_default().insert(release);
-    }
-    Ok(releases)
+    released.extend(with_platforms(view, account, without_index)?);
+    Ok(released)
 }
 
 /// Ignores admissions before `since`.
@@ -89,7 +111,7 @@ pub(super) fn add(
 }
 
 /// Adds the other images of each asset's newest index, with the asset's value.
-fn with_platforms<T: Clone>(
+pub(super) fn with_platforms<T: Clone>(
     view: &dyn View,
     account: &AccountName,
     mut assets: Vec<(Digest, T)>,

@@ -130,6 +130,22 @@ async fn load(shared: &Shared, document: Digest) -> Result<Arc<Report>, Fault> {
     Ok(report)
 }
 
+/// Returns the containers in the account's reports that were last seen at or after `since`.
+pub(crate) async fn containers(
+    shared: &Shared,
+    account: &AccountName,
+    since: Timestamp,
+) -> Result<HashSet<Container>, Fault> {
+    let mut parts = shared.handle.read(|view| inventory::list(view, account))?;
+    parts.retain(|part| part.container_count > 0 && part.last_seen >= since);
+
+    let mut containers = HashSet::new();
+    for part in parts {
+        containers.extend(load(shared, part.document).await?.containers.iter().cloned());
+    }
+    Ok(containers)
+}
+
 /// Returns the images of all readable reports, and the error of one that is lost.
 pub(super) async fn read(
     shared: &Shared,
@@ -199,6 +215,7 @@ pub(super) fn add(
         let name = (image_digest.as_str(), image_tag.as_str());
         if let Some(image) = inventory::image_on(view, account, name, platform.as_ref())? {
             in_use.insert(image.digest, reason);
+            in_use.references.entry(image.digest).or_default().insert(image_tag);
         }
     }
     Ok(())

@@ -11,10 +11,9 @@ pub use lines::{INACTIVE_DAYS, InactiveReason, KeepReason};
 
 use super::finding_list::{Asset, DatedImage};
 use super::{Estate, off_thread};
-use crate::archives::running;
 use crate::checks::names::repository_part;
 use crate::runtime::fault::Fault;
-use crate::usage::AssetsInUse;
+use crate::usage::{self, AssetsInUse};
 use evidence::Evidence;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::time::Timestamp;
@@ -79,7 +78,7 @@ impl Estate {
 
         // An agent that stops reporting does not show that its images have stopped.
         let shared = Arc::clone(&self.indexer.shared);
-        let containers = running::containers(&shared, account, Timestamp(i64::MIN)).await?;
+        let containers = usage::containers(&shared, account, Timestamp(i64::MIN)).await?;
         let in_use = AssetsInUse::read_complete(&shared, account).await?;
 
         let account = account.clone();

@@ -1,11 +1,11 @@
 //! Alerts and their messages across rebuilds and deployments.
 
 use super::DJANGO;
-use super::fixture::{Fixture, get, post, put, text};
+use super::fixture::{Fixture, column, delete, get, post, put, python_image, text};
 use super::github::FakeGitHub;
 use kedge_model::alert::{CLOSED_EVENT, OPENED_EVENT};
 use kedge_state::alert::series;
-use kedge_state::notification;
+use kedge_state::{notification, usage};
 use serde_json::{Value, json};
 
 const FIXED_DJANGO: (&str, &str) = ("django", "3.2.5");
@@ -74,6 +74,82 @@ async fn a_rebuild_is_news_only_with_a_new_cause() {
     fixture.add_build("shop/app", &["1.0.5"], &[FIXED_DJANGO]).await;
     fixture.expect_alerts(&[]).await;
     assert_eq!(github.states(), ["closed", "closed"]);
+}
+
+impl Fixture {
+    /// Adds a build that fails as `prod/app:live`, and passes as `staging/app:1`.
+    async fn add_promoted_build(&self) -> String {
+        let admin = &self.node.admin;
+        let mut record = get(admin, "/v2/policies?detail=true").await[0].clone();
+        let staging = json!({"id": "staging", "name": "staging", "registry": "*", "repository": "staging/*",
+            "image": {"type": "tag", "value": "*"}, "rule_set_ids": ["none"], "allowlist_ids": []});
+        let no_rules = json!({"id": "none", "name": "none", "version": "2", "rules": []});
+        record["policy"]["mappings"].as_array_mut().unwrap().insert(0, staging);
+        record["policy"]["rule_sets"].as_array_mut().unwrap().push(no_rules);
+        put(admin, &format!("/v2/policies/{}?active=true", text(&record["policy_id"])), &record)
+            .await;
+
+        let image = python_image(&[DJANGO]);
+        for (repository, tag) in [("staging/app", "1"), ("prod/app", "live")] {
+            self.node.analyze(&self.registry.push(repository, tag, &image)).await;
+        }
+
+        let digest = image.manifest.digest.clone();
+        self.expect_alerts(&[&digest]).await;
+        digest
+    }
+
+    /// Moves `prod/app:live` to a fixed build, once the old one is marked as in use.
+    async fn expect_alert_after_rebuild(&self, old: &String) {
+        let handle = self.node.node().handle();
+        let reason =
+            || handle.read(|view| usage::reason(view, &"admin".into(), &old.parse().unwrap()));
+        self.settle("/v2/status", |_| reason().unwrap().is_some()).await;
+
+        self.add_build("prod/app", &["live"], &[FIXED_DJANGO]).await;
+        let has_both = |page: &Value| {
+            let mut verdicts = column(page, "/verdict");
+            verdicts.sort();
+            verdicts == ["go", "stop"]
+        };
+        self.settle("/kedge/v1/assets", has_both).await;
+        self.expect_alerts(&[old]).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_pinned_image_keeps_the_alert_of_a_moved_tag_although_it_passes_under_another() {
+    let fixture = Fixture::start().await;
+    let old = fixture.add_promoted_build().await;
+    let pin = format!("/kedge/v1/images/{old}/pin");
+    put(&fixture.node.admin, &pin, &json!({})).await;
+
+    fixture.expect_alert_after_rebuild(&old).await;
+
+    delete(&fixture.node.admin, &pin).await;
+    fixture.expect_alerts(&[]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_declared_image_keeps_the_alert_of_the_tag_in_its_template() {
+    let fixture = Fixture::start().await;
+    let old = fixture.add_promoted_build().await;
+    let declare = async |name: &str| {
+        let image = format!("{}/{name}@{old}", fixture.registry.host());
+        let declared = json!({"owner": {"kind": "CronJob", "name": "report"}, "container": "main",
+            "is_template": true, "image_tag": image});
+        let namespace = json!({"uid": "00000000-0000-4000-8000-000000000001", "name": "shop",
+            "declared": [declared]});
+        let report = json!({"cluster_name": "prod", "timestamp": "2026-01-01T10:00:00Z",
+            "namespaces": [namespace], "nodes": [], "pods": [], "containers": []});
+        post(&fixture.node.admin, "/v2/kubernetes-inventory", &report).await;
+    };
+
+    declare("prod/app:live").await;
+    fixture.expect_alert_after_rebuild(&old).await;
+
+    declare("staging/app:1").await;
+    fixture.expect_alerts(&[]).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -4,12 +4,14 @@
 use super::Read;
 use crate::apply::{Result, Work, reject};
 use crate::row::{self, StateError, at};
+use kedge_artifact::digest::Digest;
 use kedge_artifact::time::Timestamp;
 use kedge_model::evaluation::Evaluation;
 use kedge_model::limits::{
     EVALUATIONS_ADMITTED_MAX, EVALUATIONS_KEPT_MAX, EVALUATIONS_RECENT_MIN, IMAGE_TAGS_MAX,
 };
 use kedge_model::rejection::RejectionCode;
+use kedge_model::tokens::AccountName;
 use kedge_model::{message, refresh};
 use kedge_storage::keyspaces::{Key, Keyspace};
 use kedge_storage::kv::View;
@@ -41,6 +43,14 @@ fn entries(view: &dyn View, prefix: Key) -> Read<Vec<HistoryEntry>> {
 pub fn history_of(view: &dyn View, verdict: &Evaluation) -> Read<Vec<HistoryEntry>> {
     let Evaluation { account, digest, tag, policy, .. } = verdict;
     entries(view, at::evaluations(account, digest, tag, policy))
+}
+
+/// Returns the names under which an image has admitted a workload.
+pub fn admitted_names(view: &dyn View, account: &AccountName, image: &Digest) -> Read<Vec<String>> {
+    let history = entries(view, at::evaluations_of(account, image))?;
+    let admitted = history.into_iter().filter(|entry| entry.admitted_at.is_some());
+
+    Ok(admitted.map(|entry| entry.evaluation.tag).collect())
 }
 
 /// Returns the newest entry that has the verdict's outcome.
