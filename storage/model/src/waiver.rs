@@ -12,6 +12,8 @@ use std::str::FromStr;
 
 /// The first cluster version that supports these commands.
 pub const LEVEL: u32 = 19;
+/// The first cluster version that supports [`Cause::Renamed`].
+pub const RENAME_LEVEL: u32 = 24;
 
 pub const REVIEW_EVENT: &str = "user.waiver.review";
 /// Key of the detail that sends an email to this address instead of the endpoint's recipients.
@@ -94,13 +96,25 @@ pub struct FactChange {
     pub vulnerability: String,
 }
 
+impl FactChange {
+    #[must_use]
+    pub const fn is_rename(&self) -> bool {
+        matches!(self.cause, Cause::Renamed { .. })
+    }
+}
+
 /// Most urgent first.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Cause {
     Malicious,
     Exploited,
     HigherSeverity,
     FirstFix,
+    /// The OS package `to` has replaced `from`. The waiver does not cover it, so its finding is open.
+    Renamed {
+        from: String,
+        to: String,
+    },
 }
 
 /// The commands of this module.
@@ -129,7 +143,12 @@ impl Rules for Change {
     }
 
     fn level(&self) -> u32 {
-        LEVEL
+        match self {
+            Self::RequestReview { changes, .. } if changes.iter().any(FactChange::is_rename) => {
+                RENAME_LEVEL
+            }
+            Self::RequestReview { .. } | Self::DropReview { .. } => LEVEL,
+        }
     }
 
     fn allowed_when_disk_full(&self) -> bool {

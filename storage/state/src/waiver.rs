@@ -9,7 +9,9 @@ use kedge_model::event::EventLevel;
 use kedge_model::limits::{NOTICE_ENDPOINTS_MAX, REVIEW_ITEMS_MAX};
 use kedge_model::message;
 use kedge_model::tokens::AccountName;
-use kedge_model::waiver::{Answer, Change, FactChange, LEVEL, REVIEW_EVENT, Review, WaiverId};
+use kedge_model::waiver::{
+    Answer, Cause, Change, FactChange, LEVEL, REVIEW_EVENT, Review, WaiverId,
+};
 use kedge_storage::keyspaces::{Key, Keyspace};
 use kedge_storage::kv::View;
 
@@ -93,12 +95,17 @@ fn request_review(
     let teams = merged(&known.teams, teams);
     row::put(&mut work.txn, key(account, waiver), &Review { changes, teams, ..known })?;
 
-    let Some(FactChange { vulnerability, .. }) = news else { return Ok(()) };
+    let Some(FactChange { cause, vulnerability }) = news else { return Ok(()) };
+    let message = if let Cause::Renamed { from, to } = cause {
+        message::waiver_package_renamed(waiver, vulnerability, from, to)
+    } else {
+        message::waiver_needs_review(waiver, vulnerability)
+    };
     let draft = Draft {
         kind: REVIEW_EVENT,
         level: EventLevel::Info,
         resource: ("waiver", &waiver.to_string()),
-        message: message::waiver_needs_review(waiver, vulnerability),
+        message,
         details: Vec::new(),
         service: "policy_engine",
     };

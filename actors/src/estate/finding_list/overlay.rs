@@ -218,19 +218,28 @@ impl Overlay {
         follow_ups
     }
 
-    /// Returns true if a decision would close the finding `predecessor` in an asset that has the entry.
-    pub(super) fn would_close(&self, entry: &Entry, predecessor: FindingKey, asset: u32) -> bool {
+    /// Returns the decisions that would close the finding `predecessor` in an asset that has the entry,
+    /// each with the name of the predecessor's package.
+    pub(super) fn would_close<'a>(
+        &'a self,
+        entry: &'a Entry,
+        predecessor: FindingKey,
+        asset: u32,
+    ) -> impl Iterator<Item = (u64, &'a str)> {
         let record = &*entry.record;
         let closing = self
             .positions_for(entry)
             .filter(|position| self.decisions.all[*position].row.action.closes_findings());
 
-        closing.flat_map(|position| self.resolved[position].in_any_package(record)).any(
-            |(subject, set)| {
+        closing.flat_map(move |position| {
+            let id = self.decisions.all[position].row.id;
+            let subjects = self.resolved[position].in_any_package(record);
+            let naming = subjects.filter(move |(subject, set)| {
                 set.contains(asset)
                     && FindingKey::new(&record.id, subject.kind, &subject.package) == predecessor
-            },
-        )
+            });
+            naming.map(move |(subject, _)| (id, subject.package.as_str()))
+        })
     }
 
     fn sorted_positions(&self, entry: &Entry) -> Vec<usize> {

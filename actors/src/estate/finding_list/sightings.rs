@@ -38,6 +38,16 @@ pub struct SightingChanges {
     /// Whether further changes were left for the next call.
     pub has_more: bool,
     news: Vec<(FindingKey, Novelty, Vec<Digest>)>,
+    /// By the key of the finding in the new package.
+    pub(super) replacements: HashMap<FindingKey, Vec<Replacement>>,
+}
+
+/// The first appearance of a finding in a repository whose earlier assets had it in other packages.
+#[derive(Debug, Clone)]
+pub(super) struct Replacement {
+    /// The findings in those packages.
+    pub(super) replaced: Vec<FindingKey>,
+    pub(super) assets: Vec<Digest>,
 }
 
 impl SightingChanges {
@@ -55,6 +65,16 @@ impl SightingChanges {
         set
     }
 
+    fn add_replacements(&mut self, repository: &Repository) {
+        for (key, Present { replaced, assets, .. }) in &repository.present {
+            if !replaced.is_empty() {
+                let replacement =
+                    Replacement { replaced: replaced.clone(), assets: assets.clone() };
+                self.replacements.entry(*key).or_default().push(replacement);
+            }
+        }
+    }
+
     pub(super) fn size(&self) -> usize {
         self.updates.iter().map(|update| 1 + update.put.len()).sum()
     }
@@ -69,7 +89,9 @@ struct Present {
     former_keys: Vec<FindingKey>,
     /// The earliest sighting in a package that this finding's package has replaced.
     predecessor: Option<Sighting>,
-    /// Whether a waiver for that package may have ended with the rename.
+    /// Set only for a finding without a sighting. See [`Repository::last_replaced`].
+    replaced: Vec<FindingKey>,
+    /// Whether a waiver for a replaced package may have ended with the rename.
     has_lost_waiver: bool,
 }
 
@@ -113,6 +135,21 @@ impl Repository {
         recorded
             .filter(|old| (arrival.is_none() || old.gone_at == arrival) && is_replaced(old.key))
             .min_by_key(|old| old.first_seen)
+    }
+
+    /// Returns the replaced findings that the repository had last. A package that was removed before
+    /// those was not renamed.
+    fn last_replaced(
+        &self,
+        candidates: &[FindingKey],
+        is_replaced: impl Fn(FindingKey) -> bool,
+    ) -> Vec<FindingKey> {
+        let recorded = candidates.iter().filter_map(|key| self.sighting(*key));
+        let replaced: Vec<Sighting> = recorded.filter(|old| is_replaced(old.key)).collect();
+
+        let departure = |old: &Sighting| (old.gone_at.is_none(), old.gone_at);
+        let last = replaced.iter().map(departure).max();
+        replaced.iter().filter(|old| Some(departure(old)) == last).map(|old| old.key).collect()
     }
 }
 
@@ -163,6 +200,7 @@ pub(super) fn compare(
 
     add_findings(table, overlay, &assets, &current.running, clock.now, &mut repositories);
     for (name, repository) in repositories {
+        changes.add_replacements(&repository);
         reconcile(name, repository, clock, changes);
     }
     // An asset with another repository outside this batch stays for a later one.
@@ -215,9 +253,13 @@ fn add_findings(
                 let is_replaced = |key| table.has_replaced(entry, key, number);
                 let predecessor =
                     repository.predecessor(entry.key, || predecessors.as_slice(), is_replaced);
-                let has_lost_waiver = is_unrecorded
-                    && predecessor
-                        .is_some_and(|old| was_waived(table, overlay, entry, old.key, number));
+                let replaced = if is_unrecorded {
+                    repository.last_replaced(&predecessors, is_replaced)
+                } else {
+                    Vec::new()
+                };
+                let has_lost_waiver =
+                    replaced.iter().any(|old| was_waived(table, overlay, entry, *old, number));
 
                 let assets = vec![asset.digest];
                 let present = Present {
@@ -226,6 +268,7 @@ fn add_findings(
                     assets,
                     former_keys,
                     predecessor,
+                    replaced,
                     has_lost_waiver,
                 };
                 repository.present.insert(entry.key, present);
@@ -249,7 +292,8 @@ fn was_waived(
             && other.is_in_any(&table.in_same_repositories(&Numbers::from([asset])))
     };
 
-    overlay.would_close(entry, predecessor, asset) || table.in_other_packages(entry).any(is_closed)
+    overlay.would_close(entry, predecessor, asset).next().is_some()
+        || table.in_other_packages(entry).any(is_closed)
 }
 
 /// Moves the history of a finding whose advisory got another ID, such as its CVE ID, to the new key.
@@ -398,6 +442,7 @@ mod tests {
                     assets,
                     former_keys: vec![former_key()],
                     predecessor: None,
+                    replaced: Vec::new(),
                     has_lost_waiver: false,
                 },
             )
@@ -456,6 +501,19 @@ mod tests {
                 repository.predecessor(key(), || &candidates, |_| true),
                 is_inherited.then_some(old)
             );
+        }
+    }
+
+    #[test]
+    fn only_the_packages_that_left_last_count_as_replaced() {
+        let removed = Sighting { key: former_key(), ..known(Some(50)) };
+
+        for gone_at in [None, Some(60)] {
+            let mut sightings = vec![removed, known(gone_at)];
+            sightings.sort_by_key(|sighting| sighting.key);
+            let repository = Repository { known: Some(sightings), ..Repository::default() };
+
+            assert_eq!(repository.last_replaced(&[former_key(), key()], |_| true), [key()]);
         }
     }
 

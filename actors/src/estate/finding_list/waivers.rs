@@ -39,7 +39,7 @@ impl Hidden {
     }
 }
 
-/// The changed facts of one accepted risk.
+/// The changed facts of one waiver.
 #[derive(Debug, Clone, Default)]
 pub struct ChangedRisk {
     pub changes: BTreeSet<FactChange>,
@@ -245,7 +245,7 @@ impl Estate {
                 };
                 let query =
                     FindingQuery { assets: assets.clone(), findings, ..FindingQuery::default() };
-                add_risks(&mut risks, &attribution, &query, cause)?;
+                add_risks(&mut risks, &attribution, &query, &cause)?;
             }
             Ok(risks)
         })
@@ -257,19 +257,23 @@ fn add_risks(
     risks: &mut BTreeMap<WaiverId, ChangedRisk>,
     attribution: &Attribution<'_>,
     query: &FindingQuery,
-    cause: Cause,
+    cause: &Cause,
 ) -> Result<(), Fault> {
     let cache = attribution.cache;
     let selector = Selector::new(cache, query, HashSet::new());
 
     for candidate in selector.candidates().iter().filter(|it| it.is_selected) {
         let record = &candidate.entry.record;
-        let cause =
-            if cause == Cause::Exploited && record.is_malicious { Cause::Malicious } else { cause };
+        let cause = if *cause == Cause::Exploited && record.is_malicious {
+            &Cause::Malicious
+        } else {
+            cause
+        };
 
         for (waiver, assets) in attribution.waivers(candidate)? {
             let risk = risks.entry(waiver).or_default();
-            risk.changes.insert(FactChange { cause, vulnerability: record.id.clone() });
+            risk.changes
+                .insert(FactChange { cause: cause.clone(), vulnerability: record.id.clone() });
             risk.teams.extend(cache.teams.ranked(&assets));
             risk.assets.extend(assets.iter().map(|number| cache.table.asset(number).digest));
         }

@@ -197,13 +197,17 @@ pub struct WaiverRequest {
     pub has_document: bool,
 }
 
-/// The changed facts of an accepted risk.
+/// The facts that have changed since a waiver was made or renewed.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(ToSchema))]
 pub struct WaiverReview {
     pub since: Timestamp,
     /// The 100 most urgent changes.
     pub changes: Vec<FactChange>,
+    /// Renamed packages that the waiver no longer covers. Omitted if there are none.
+    // Older clients would reject a new value of `ReviewCause`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub renames: Vec<PackageRename>,
     /// The teams of the affected assets.
     pub teams: Vec<String>,
 }
@@ -212,9 +216,11 @@ impl WaiverReview {
     /// Describes the most urgent change, and counts the others.
     #[must_use]
     pub fn summary(&self) -> String {
-        let Some((first, others)) = self.changes.split_first() else { return String::new() };
-        let text = format!("{} {}", first.vulnerability, first.cause.description());
-        match others.len() {
+        let changes = self.changes.iter().map(FactChange::description);
+        let mut texts = changes.chain(self.renames.iter().map(PackageRename::description));
+
+        let Some(text) = texts.next() else { return String::new() };
+        match texts.count() {
             0 => text,
             1 => format!("{text}, and 1 more change"),
             count => format!("{text}, and {count} more changes"),
@@ -229,6 +235,30 @@ pub struct FactChange {
     pub vulnerability: String,
     #[cfg_attr(test, schema(inline))]
     pub cause: ReviewCause,
+}
+
+impl FactChange {
+    fn description(&self) -> String {
+        format!("{} {}", self.vulnerability, self.cause.description())
+    }
+}
+
+/// An OS package that has replaced a waiver's package, and has the same vulnerability.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
+pub struct PackageRename {
+    pub vulnerability: String,
+    /// The package that the waiver covers.
+    pub from: String,
+    /// The package in which the finding is open.
+    pub to: String,
+}
+
+impl PackageRename {
+    fn description(&self) -> String {
+        let Self { vulnerability, from, to } = self;
+        format!("{vulnerability} is open again, because {to} has replaced {from}")
+    }
 }
 
 /// Body of `POST /kedge/v1/waivers/{waiver}/renew`.

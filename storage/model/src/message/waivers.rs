@@ -17,6 +17,8 @@ messages! {
     approval_refused(waiver, by) = "{by} rejected the request for {waiver}";
     waiver_needs_review(waiver, vulnerability) =
         "{waiver} needs a review, because the risk of {vulnerability} has changed";
+    waiver_package_renamed(waiver, vulnerability, from, to) =
+        "{waiver} needs a review, because {to} has replaced {from}, and {vulnerability} is open again";
     ticket_closed(issue) = "ticket {issue} has no open findings";
     ticket_reopened(issue) = "the findings of ticket {issue} have returned";
 }

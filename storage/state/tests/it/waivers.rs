@@ -163,3 +163,25 @@ fn the_commands_need_their_cluster_version() {
         assert_eq!(world.code(ann(), command), RejectionCode::ClusterVersion);
     }
 }
+
+#[test]
+fn a_review_for_a_rename_needs_its_cluster_version() {
+    let mut world = upgraded();
+    let waiver = WaiverId::Decision(1);
+    let cause = Cause::Renamed { from: "libssl3".into(), to: "libssl3t64".into() };
+    let changes = vec![FactChange { cause, vulnerability: "CVE-2030-1".into() }];
+    let request = waiver::Change::RequestReview {
+        account: acme(),
+        waiver: waiver.clone(),
+        changes: changes.clone(),
+        teams: Vec::new(),
+    };
+
+    (20..waiver::RENAME_LEVEL).for_each(|level| world.raise_to(level));
+    assert_eq!(world.code(node(), request.clone().into()), RejectionCode::ClusterVersion);
+
+    world.raise_to(waiver::RENAME_LEVEL);
+    world.ok(node(), request.into());
+    let review = kedge_state::waiver::review(&world.kv, &acme(), &waiver).unwrap().unwrap();
+    assert_eq!(review.changes, changes);
+}

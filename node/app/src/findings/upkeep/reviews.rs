@@ -1,4 +1,4 @@
-//! Requests the review of accepted risks whose facts have changed, and notifies their authors and teams.
+//! Requests the review of waivers whose facts have changed, and notifies their authors and teams.
 
 use super::{node, rules};
 use crate::Context;
@@ -12,7 +12,9 @@ use kedge_model::limits::{NOTICE_ENDPOINTS_MAX, REVIEW_ITEMS_MAX, TOPIC_RESOURCE
 use kedge_model::notification::{Target, Topic};
 use kedge_model::tokens::AccountName;
 use kedge_model::triage::{self, NEW_FINDINGS_EVENT, Notice};
-use kedge_model::waiver::{Change, LEVEL, RECIPIENT_DETAIL, REVIEW_EVENT, Review, WaiverId};
+use kedge_model::waiver::{
+    Change, FactChange, LEVEL, RECIPIENT_DETAIL, RENAME_LEVEL, REVIEW_EVENT, Review, WaiverId,
+};
 use kedge_state::{decision, exception, team, version, waiver};
 
 pub(super) async fn request(
@@ -20,14 +22,19 @@ pub(super) async fn request(
     reader: &Reader,
     changes: &SightingChanges,
 ) -> Result<(), AppError> {
-    if !changes.has_news() || cx.handle().read(version::level)? < LEVEL {
+    let level = cx.handle().read(version::level)?;
+    if level < LEVEL {
         return Ok(());
     }
 
+    let estate = cx.system().estate();
     let account = &reader.account;
-    for (waiver, risk) in
-        cx.system().estate().changed_risks(account, &reader.assets, changes).await?
-    {
+    let mut risks = Vec::from_iter(estate.changed_risks(account, &reader.assets, changes).await?);
+    if level >= RENAME_LEVEL {
+        risks.extend(estate.lost_waivers(account, &reader.assets, changes).await?);
+    }
+
+    for (waiver, risk) in risks {
         let review = Review {
             waiver,
             since: cx.now(),
@@ -91,7 +98,11 @@ async fn notify(
     let mut query = FindingQuery { assets: reader.assets.clone(), ..FindingQuery::default() };
     query.assets.among = Some(risk.assets.clone());
     query.findings.vulnerabilities = vulnerabilities(review);
-    query.findings.states = vec![State::Accepted];
+
+    // Teams receive the finding in a renamed package as a new finding, and need no second message.
+    let is_rename = review.changes.iter().all(FactChange::is_rename);
+    let teams = risk.teams.iter().filter(|_| !is_rename);
+    query.findings.states = vec![if is_rename { State::Open } else { State::Accepted }];
 
     let summary = to_review(review.clone()).summary();
     let note = format!("{summary}. Renew or revoke {}, which {author} made.", review.waiver);
@@ -104,7 +115,7 @@ async fn notify(
         notices::topic(cx, account, query, text, TOPIC_RESOURCES_MAX).await
     };
 
-    for name in &risk.teams {
+    for name in teams {
         let team = cx.handle().read(|view| team::get(view, account, name))?;
         let Some(team) = team.filter(|team| !team.endpoints.is_empty()) else { continue };
 
@@ -136,10 +147,13 @@ async fn notify(
 /// Announces the findings that became worse while a waiver hid them, once that waiver has ended.
 pub(super) async fn announce_reopened(cx: &Context, reader: &Reader) -> Result<(), AppError> {
     let account = &reader.account;
-    for review in cx.handle().read(|view| waiver::reviews(view, account))? {
+    for mut review in cx.handle().read(|view| waiver::reviews(view, account))? {
         if active_author(cx, account, &review.waiver)?.is_some() {
             continue;
         }
+
+        // The finding in a renamed package was announced when it opened.
+        review.changes.retain(|change| !change.is_rename());
 
         for mut rule in rules(cx, reader).await? {
             let is_selected = |own: &[String], name: &String| own.is_empty() || own.contains(name);

@@ -20,7 +20,7 @@ use kedge_model::permission::Permission;
 use kedge_model::signature::TrustedSigner;
 use kedge_model::tokens::AccountName;
 use kedge_model::vex::VexDocument;
-use kedge_model::waiver::{Cause, Review, WaiverId};
+use kedge_model::waiver::{Cause, FactChange, Review, WaiverId};
 use kedge_policy::waivers::AllowlistEntry;
 use kedge_state::View;
 use kedge_state::row::StateError;
@@ -399,14 +399,21 @@ pub(super) fn of_signer(signer: &TrustedSigner) -> Row {
 }
 
 pub(in crate::findings) fn to_review(review: Review) -> api::WaiverReview {
-    let changes = review.changes.into_iter().map(|change| {
-        let cause = match change.cause {
+    let mut changes = Vec::new();
+    let mut renames = Vec::new();
+
+    for FactChange { cause, vulnerability } in review.changes {
+        let cause = match cause {
             Cause::Malicious => api::ReviewCause::Malicious,
             Cause::Exploited => api::ReviewCause::Exploited,
             Cause::HigherSeverity => api::ReviewCause::HigherSeverity,
             Cause::FirstFix => api::ReviewCause::FirstFix,
+            Cause::Renamed { from, to } => {
+                renames.push(api::PackageRename { vulnerability, from, to });
+                continue;
+            }
         };
-        api::FactChange { vulnerability: change.vulnerability, cause }
-    });
-    api::WaiverReview { since: review.since, changes: changes.collect(), teams: review.teams }
+        changes.push(api::FactChange { vulnerability, cause });
+    }
+    api::WaiverReview { since: review.since, changes, renames, teams: review.teams }
 }
