@@ -6,7 +6,7 @@ use crate::checks::{names, policy_context};
 use crate::runtime::fault::Fault;
 use crate::runtime::shared::Shared;
 use kedge_artifact::digest::Digest;
-use kedge_artifact::finding::{Finding, Matches};
+use kedge_artifact::finding::Matches;
 use kedge_artifact::package::Package;
 use kedge_artifact::sbom::Sbom;
 use kedge_artifact::vex::Statement;
@@ -15,7 +15,6 @@ use kedge_model::annotation::{self, Annotation, AnnotationStatement, Change, LEV
 use kedge_model::asset::StoredAsset;
 use kedge_model::command::{Command, entities};
 use kedge_model::image::Image;
-use kedge_model::tokens::AccountName;
 use kedge_policy::gates::vulnerabilities::package_type;
 use kedge_state::{annotation as state, version};
 use std::collections::BTreeSet;
@@ -29,21 +28,6 @@ pub(crate) fn of_image(shared: &Shared, image: &dyn StoredAsset) -> Result<Vec<A
     let mut all = shared.handle.read(|view| state::list(view, image.account(), &image.digest()))?;
     all.retain(|annotation| annotation.is_active_at(now));
     Ok(all)
-}
-
-/// Returns true if any image in the account has an annotation that may apply to the finding.
-pub(crate) fn name(
-    shared: &Shared,
-    account: &AccountName,
-    finding: &Finding,
-) -> Result<bool, Fault> {
-    let ids = finding.aliases.iter().chain(&finding.cves).chain([&finding.vulnerability]);
-    for id in ids {
-        if shared.handle.read(|view| state::is_about(view, account, id))? {
-            return Ok(true);
-        }
-    }
-    Ok(false)
 }
 
 /// Converts an annotation to a statement about the image with this digest.

@@ -137,12 +137,7 @@ impl ActiveDecisions {
         self.all.iter().filter(|decision| decision.row.action.closes_findings())
     }
 
-    /// Returns true if a decision may close the finding in some asset.
-    pub(crate) fn may_close(&self, finding: &Finding) -> bool {
-        self.closing().any(|it| subjects_of(&it.coverage, finding).next().is_some())
-    }
-
-    /// Like [`Self::may_close`], for any version of the package.
+    /// Returns true if a decision may close the finding in some asset and version of the package.
     pub(crate) fn may_name(&self, finding: &Finding) -> bool {
         is_named(&self.closed_ids, finding)
     }

@@ -2,8 +2,8 @@
 //! documents.
 
 use crate::checks::active_exceptions::{self, ActiveExceptions};
+use crate::checks::annotations;
 use crate::checks::vex::Statements;
-use crate::checks::{annotations, names};
 use crate::runtime::fault::Fault;
 use crate::runtime::shared::Shared;
 use kedge_artifact::digest::Digest;
@@ -33,18 +33,6 @@ pub(crate) fn includes(scope: &Scope, asset: &Digest, repository: &str) -> bool 
 /// The host of a standalone SBOM is empty.
 fn repository_of(name: &Name) -> String {
     format!("{}/{}", name.registry, name.repository)
-}
-
-/// Returns true if the scope includes the asset under any name that it has had.
-pub(crate) fn is_within(
-    shared: &Shared,
-    scope: &Scope,
-    asset: &dyn StoredAsset,
-) -> Result<bool, Fault> {
-    let digest = asset.digest();
-    let names = shared.handle.read(|view| names::all(view, asset))?;
-    let is_included = |name: &Name| includes(scope, &digest, &repository_of(name));
-    Ok(names.iter().chain([&Name::default()]).any(is_included))
 }
 
 /// Adds an image's annotations, and the exceptions that cover the asset under `name`, to its

@@ -51,7 +51,7 @@ impl AffectedDocuments {
 
     fn compare(&mut self, rows: Vec<(Row, Numbers)>, before: &Dataset, after: &Dataset) {
         let (rows, documents): (Vec<Row>, Vec<Numbers>) = rows.into_iter().unzip();
-        let [old, new] = [before, after].map(|data| find(&rows, &Source { data, subject: None }));
+        let [old, new] = [before, after].map(|data| find(&rows, &Source { data }));
 
         for (((row, documents), old), new) in rows.iter().zip(documents).zip(old).zip(new) {
             let own = changes(&old.findings, &new.findings);

@@ -2,13 +2,10 @@
 
 use super::{Estate, PackageFilter, Window};
 use crate::runtime::fault::Fault;
-use kedge_artifact::digest::Digest;
-use kedge_artifact::finding::Finding;
 use kedge_model::image::Image;
 use kedge_model::tokens::AccountName;
 use kedge_sbom::correct::Correction;
 use kedge_state::image;
-use std::collections::BTreeMap;
 
 const ALL: Window = Window { skip: 0, limit: u32::MAX as usize };
 
@@ -27,26 +24,5 @@ impl Estate {
         let filter = PackageFilter { name: Some(name.to_owned()), ..PackageFilter::default() };
         let found = self.with_package(account, filter, |_| true, ALL).await?;
         Ok(found.images.into_iter().map(|(image, _)| image).collect())
-    }
-
-    /// Extends `images`, the candidates for a vulnerability, with the images that the corrections
-    /// apply to.
-    pub(super) async fn add_corrected(
-        &self,
-        account: &AccountName,
-        images: Vec<(Image, Vec<Finding>)>,
-        corrections: &[Correction],
-    ) -> Result<Vec<(Image, Vec<Finding>)>, Fault> {
-        if corrections.is_empty() {
-            return Ok(images);
-        }
-        let mut all: BTreeMap<Digest, (Image, Vec<Finding>)> =
-            images.into_iter().map(|found| (found.0.digest, found)).collect();
-        for correction in corrections {
-            for image in self.corrected_by(account, correction).await? {
-                all.entry(image.digest).or_insert_with(|| (image, Vec::new()));
-            }
-        }
-        Ok(all.into_values().collect())
     }
 }

@@ -9,12 +9,11 @@
 //! In the index, a *document* is an SBOM and is identified by a number. A *row* is a distinct
 //! package, and a *term* is a key that leads to rows. `indexer` adds new SBOMs, `inventory` maps
 //! each account's images to document numbers, `lookup` reads rows, and `vulnerable` matches them
-//! against advisories. `finding_list` lists and counts the findings of all assets.
+//! against advisories. `finding_list` lists, counts and searches the findings of all assets.
 
 mod affected;
 mod builds;
 mod corrected;
-mod covered;
 mod facts;
 pub mod finding_list;
 mod indexer;
@@ -44,7 +43,6 @@ pub(crate) use subjects::ReportImage;
 pub use summary::Summary;
 
 use crate::checks::matcher::Matcher;
-use crate::checks::{active_exceptions, annotations, corrections, exceptions};
 use crate::images::results::Results;
 use crate::limits::INDEX_WAIT_TIMEOUT;
 use crate::runtime::cost::TotalCost;
@@ -53,8 +51,7 @@ use crate::runtime::shared::{Shared, blocking};
 use crate::runtime::steady_clock::SteadyClock;
 use indexer::Indexer;
 use kedge_artifact::digest::Digest;
-use kedge_artifact::finding::Finding;
-use kedge_artifact::package::{Package, PackageKind};
+use kedge_artifact::package::Package;
 use kedge_estate::{Index, Numbers};
 use kedge_model::evaluation::Action;
 use kedge_model::image::Image;
@@ -73,41 +70,6 @@ pub struct Window {
     pub skip: usize,
     /// Maximum number of images on this page.
     pub limit: usize,
-}
-
-/// Selects the vulnerabilities to search for.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum VulnerabilitySelector {
-    /// The vulnerability with this ID or alias.
-    Id(String),
-    /// All known exploited vulnerabilities.
-    Exploited,
-}
-
-impl VulnerabilitySelector {
-    fn has(&self, finding: &Finding) -> bool {
-        match self {
-            Self::Id(id) => finding.is_about(id),
-            Self::Exploited => finding.kev.is_some(),
-        }
-    }
-}
-
-/// Rules by which users suppress a finding: exceptions, annotations and VEX documents.
-const USER_RULES: [&str; 3] = ["accepted_risk", "vex_not_affected", "vex_fixed"];
-
-/// A finding in an image, open or suppressed by a user.
-#[derive(Debug, Clone)]
-pub struct Occurrence {
-    pub finding: Finding,
-    /// The code of the rule that suppresses it, and the reason; `None` if it is open.
-    pub suppression: Option<(String, String)>,
-}
-
-impl Occurrence {
-    const fn open(finding: Finding) -> Self {
-        Self { finding, suppression: None }
-    }
 }
 
 /// The matching images, each with its matches, sorted by digest.
@@ -323,132 +285,7 @@ impl Estate {
         })
         .await
     }
-
-    /// Returns the images with a finding for the selected vulnerabilities that passes `accept`.
-    /// Findings suppressed by users are included only with `include_suppressed`.
-    pub async fn with_vulnerability(
-        &self,
-        account: &AccountName,
-        (which, include_suppressed): (VulnerabilitySelector, bool),
-        accept: impl Fn(&Finding) -> bool + Send + Sync + 'static,
-        window: Window,
-    ) -> Result<ImageMatches<Occurrence>, Fault> {
-        let indexed = self.ready(account).await?;
-        let Some(data) = self.matcher.dataset().await? else {
-            return Ok(ImageMatches { images: Vec::new(), is_more: false, indexed });
-        };
-        let has_vex = !self.matcher.vex(account).await?.mark.is_empty();
-        let accepted = active_exceptions::of_account(&self.indexer.shared, account)?;
-        let decisions = self.matcher.decisions(account).await?;
-        let corrected = corrections::of_account(&self.indexer.shared, account)?;
-        let corrected: Vec<_> = corrected.iter().map(|it| corrections::rule(&it.rule)).collect();
-        let documented = self.indexer.inventory.read().of(account).map(|it| it.documented.clone());
-        let documented = documented.unwrap_or_default();
-        let (has_own, has_attached) = (has_vex || !corrected.is_empty(), !documented.is_empty());
-        let own = which.clone();
-        let is_wanted = move |finding: &Finding| own.has(finding) && accept(finding);
-        let is_wanted: Arc<FindingPredicate> = Arc::new(is_wanted);
-        let (indexer, owner, wanted) =
-            (Arc::clone(&self.indexer), account.clone(), Arc::clone(&is_wanted));
-        let state = Arc::clone(&self.indexer.shared);
-        let find = move || {
-            let mut subject = vulnerable::Subject::default();
-            subject.add(&data, &which).map_err(unreadable)?;
-            let rows = vulnerable::rows(&indexer.index, &data, &subject, &*wanted)?;
-            // VEX statements and the functions in Go binaries differ per image, so each image must
-            // then be matched individually.
-            let is_go = |(finding, _): &(Finding, Numbers)| finding.package_kind == PackageKind::Go;
-            let is_accepted = |(finding, _): &(Finding, Numbers)| {
-                exceptions::may_cover(&accepted, finding) || decisions.may_close(finding)
-            };
-            let mut is_per_image =
-                has_own || rows.iter().any(is_go) || rows.iter().any(is_accepted);
-            for (finding, _) in &rows {
-                is_per_image = is_per_image || annotations::name(&state, &owner, finding)?;
-            }
-            let all = Window { skip: 0, limit: usize::MAX };
-            let window = if is_per_image || has_attached { all } else { window };
-            indexer
-                .page(&owner, rows, window)
-                .map(|(images, is_more)| (images, is_more, is_per_image))
-        };
-        let (images, is_more, is_per_image) = off_thread(find).await?;
-        if is_per_image || has_attached {
-            let images = self.add_corrected(account, images, &corrected).await?;
-            let candidates = images.into_iter().map(|(image, findings)| {
-                let is_final = !is_per_image && !documented.contains(&image.digest);
-                (image, is_final.then_some(findings))
-            });
-            return self
-                .match_individually(
-                    candidates.collect(),
-                    &*is_wanted,
-                    include_suppressed,
-                    window,
-                    indexed,
-                )
-                .await;
-        }
-        let open = |(image, findings): (Image, Vec<Finding>)| {
-            (image, findings.into_iter().map(Occurrence::open).collect())
-        };
-        let images = images.into_iter().map(open).collect();
-        Ok(ImageMatches { images, is_more, indexed })
-    }
-
-    /// Matches each candidate whose findings are not known yet, and returns the affected images.
-    async fn match_individually(
-        &self,
-        candidates: Vec<(Image, Option<Vec<Finding>>)>,
-        is_wanted: &FindingPredicate,
-        include_suppressed: bool,
-        window: Window,
-        indexed: IndexCoverage,
-    ) -> Result<ImageMatches<Occurrence>, Fault> {
-        let (mut images, mut skip) = (Vec::new(), window.skip);
-        for (image, known) in candidates {
-            let found = match known {
-                Some(findings) => findings.into_iter().map(Occurrence::open).collect(),
-                None => self.occurrences(&image, is_wanted, include_suppressed).await?,
-            };
-            if found.is_empty() {
-                continue;
-            }
-            if skip > 0 {
-                skip -= 1;
-                continue;
-            }
-            if images.len() == window.limit {
-                return Ok(ImageMatches { images, is_more: true, indexed });
-            }
-            images.push((image, found));
-        }
-        Ok(ImageMatches { images, is_more: false, indexed })
-    }
-
-    /// Matches one image, with its statements.
-    async fn occurrences(
-        &self,
-        image: &Image,
-        is_wanted: &FindingPredicate,
-        include_suppressed: bool,
-    ) -> Result<Vec<Occurrence>, Fault> {
-        let sbom = self.results.sbom(image).await?;
-        let matches = self.matcher.findings(image, None, sbom).await?;
-        let found = matches.findings.iter().filter(|finding| is_wanted(finding)).cloned();
-        let mut found: Vec<Occurrence> = found.map(Occurrence::open).collect();
-        let suppressed = matches.suppressed.iter().filter(|it| {
-            include_suppressed && USER_RULES.contains(&it.rule.as_str()) && is_wanted(&it.finding)
-        });
-        found.extend(suppressed.map(|it| Occurrence {
-            finding: it.finding.clone(),
-            suppression: Some((it.rule.clone(), it.reason.clone())),
-        }));
-        Ok(found)
-    }
 }
-
-type FindingPredicate = dyn Fn(&Finding) -> bool + Send + Sync;
 
 fn unreadable(error: impl std::fmt::Display) -> Fault {
     Fault::permanent("feed_generation_unreadable", 500, error.to_string())

@@ -53,7 +53,7 @@ impl Scopes {
             places.push((key, numbers));
         }
         for (rows, places) in kinds.into_values() {
-            let found = find(&rows, &Source { data, subject: None });
+            let found = find(&rows, &Source { data });
             for ((key, numbers), found) in places.into_iter().zip(found) {
                 self.add(&found.scopes, &numbers);
                 self.rows.insert(key, found.scopes);

@@ -1,32 +1,21 @@
-//! Finds the packages with a vulnerability by running the matcher on the distinct packages that its
-//! advisories name.
+//! Runs the matcher on rows of the package index, without the SBOMs that contain them.
 
-use super::VulnerabilitySelector;
-use super::lookup::{self, RowFilter};
 use super::row::{Row, System};
-use crate::checks::matcher::ensure_readable;
-use crate::runtime::fault::Fault;
 use kedge_artifact::advisory::{
     Advisory, AdvisorySource, Candidate, EndOfLife, Epss, Kev, Scope, SourceError, Vulnerability,
 };
 use kedge_artifact::enrichment::Enrichment;
-use kedge_artifact::finding::{Finding, PackageFinding, Suppressed};
+use kedge_artifact::finding::{Finding, Suppressed};
 use kedge_artifact::image::Platform;
 use kedge_artifact::package::{Package, PackageId, PackageKind};
 use kedge_artifact::problem::Problem;
 use kedge_artifact::sbom::{Sbom, TargetKind};
 use kedge_artifact::time::Timestamp;
 use kedge_assess::{Adjustments, Finder};
-use kedge_estate::{Index, Numbers};
-use kedge_feeds::dataset::{Dataset, DatasetError};
+use kedge_feeds::dataset::Dataset;
 use kedge_matcher::{AdvisoryCache, MatchOptions, blank, content_set_remark};
-use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
-
-/// Maximum number of aliases followed for one vulnerability. Records that share none of these IDs
-/// are treated as other vulnerabilities.
-const IDS_MAX: usize = 256;
 
 /// Problem codes that mean findings may be missing: too many findings, too many advisory rows,
 /// unreadable data, or too many problems. A truncated list of problems can hide the other three
@@ -47,103 +36,6 @@ pub(super) struct RowMatches {
     pub(super) is_complete: bool,
     /// Labels of the scopes that the rows of the same system were matched against.
     pub(super) scopes: Arc<[String]>,
-}
-
-/// The IDs and aliases of a set of vulnerabilities, and the packages that their records name.
-#[derive(Debug, Default)]
-pub(super) struct Subject {
-    /// In lowercase.
-    ids: BTreeSet<String>,
-    /// Package names as the records spell them, plus their short forms where available.
-    pub(super) packages: BTreeSet<String>,
-}
-
-impl Subject {
-    /// Adds vulnerabilities, with all records that share an ID or alias with them.
-    pub(super) fn add(
-        &mut self,
-        data: &Dataset,
-        which: &VulnerabilitySelector,
-    ) -> Result<(), DatasetError> {
-        match which {
-            VulnerabilitySelector::Id(id) => self.add_one(data, id),
-            VulnerabilitySelector::Exploited => {
-                data.kev_entries().keys().try_for_each(|id| self.add_one(data, id))
-            }
-        }
-    }
-
-    fn add_one(&mut self, data: &Dataset, id: &str) -> Result<(), DatasetError> {
-        let mut new = vec![id.to_owned()];
-        let most = self.ids.len() + IDS_MAX;
-        while let Some(id) = new.pop() {
-            if self.ids.len() >= most || !self.ids.insert(id.to_lowercase()) {
-                continue;
-            }
-            for Advisory { vulnerability, affected } in data.search(&id)? {
-                new.extend(ids(&vulnerability).cloned());
-                for row in affected {
-                    let name = match row.scope {
-                        Scope::Cpe => row.package.rsplit(':').next(),
-                        Scope::Distro { .. } | Scope::Ecosystem { .. } => {
-                            row.scope.short_name(&row.package)
-                        }
-                    };
-                    self.packages.extend(name.map(str::to_owned));
-                    self.packages.insert(row.package);
-                }
-            }
-        }
-        Ok(())
-    }
-
-    fn is_about(&self, vulnerability: &Vulnerability) -> bool {
-        ids(vulnerability).any(|id| self.ids.contains(&id.to_lowercase()))
-    }
-}
-
-fn ids(vulnerability: &Vulnerability) -> impl Iterator<Item = &String> {
-    let others = vulnerability.aliases.iter().chain(&vulnerability.upstream);
-    std::iter::once(&vulnerability.id).chain(others)
-}
-
-/// Returns the sorted findings about `subject` that pass `accept`, each with the documents that
-/// contain the package.
-pub(super) fn rows(
-    index: &Index,
-    data: &Dataset,
-    subject: &Subject,
-    accept: &dyn Fn(&Finding) -> bool,
-) -> Result<Vec<(Finding, Numbers)>, Fault> {
-    let names = subject.packages.iter().map(String::as_str);
-    let (rows, numbers): (Vec<Row>, Vec<Numbers>) =
-        lookup::rows(index, names, &RowFilter::ALL)?.into_iter().unzip();
-
-    let mut readable = Ok(());
-    let mut on_problem = |_: &System, problem: &Problem| {
-        if readable.is_ok() {
-            readable = ensure_readable([problem]);
-        }
-    };
-    let source = Source { data, subject: Some(subject) };
-    let finder = Finder { feeds: &source, cache: &AdvisoryCache::default() };
-    let all = find_with_problems(&rows, finder, &mut on_problem);
-    readable?;
-
-    let mut found: Vec<(Finding, Numbers)> = all
-        .into_iter()
-        .zip(numbers)
-        .flat_map(|(found, numbers)| found.findings.into_iter().map(move |f| (f, numbers.clone())))
-        .filter(|(finding, _)| accept(finding))
-        .collect();
-    let order = |(finding, _): &(Finding, Numbers)| {
-        let PackageFinding { severity, vulnerability, package_name, package_version, .. } =
-            &**finding;
-        let names = (vulnerability.clone(), package_name.clone(), package_version.clone());
-        (Reverse(*severity), names)
-    };
-    found.sort_by_cached_key(order);
-    Ok(found)
 }
 
 /// Returns each row's findings and suppressed matches.
@@ -251,11 +143,9 @@ fn named(name: &str, kind: PackageKind) -> Package {
     blank::package(kind, name, "")
 }
 
-/// An advisory source for bulk queries. It skips descriptions and, given a subject, omits other
-/// vulnerabilities, of which a kernel has thousands.
+/// An advisory source for bulk queries. It skips descriptions.
 pub(super) struct Source<'a> {
     pub(super) data: &'a Dataset,
-    pub(super) subject: Option<&'a Subject>,
 }
 
 impl AdvisorySource for Source<'_> {
@@ -264,19 +154,11 @@ impl AdvisorySource for Source<'_> {
     }
 
     fn candidates(&self, scope: &Scope, package: &str) -> Result<Vec<Candidate>, SourceError> {
-        // The matcher uses these rows to find out whether a feed lists a name at all.
         self.data.rows(scope, package).map(|rows| rows.to_vec())
     }
 
     fn rows(&self, scope: &Scope, package: &str) -> Result<Arc<[Candidate]>, SourceError> {
-        let rows = self.data.rows(scope, package)?;
-        // When packages share a short name, all rows are needed to determine which package is
-        // meant.
-        let Some(subject) = self.subject.filter(|_| !scope.is_short(package)) else {
-            return Ok(rows);
-        };
-        let about = |row: &&Candidate| subject.is_about(&row.vulnerability);
-        Ok(rows.iter().filter(about).cloned().collect())
+        self.data.rows(scope, package)
     }
 
     fn described(&self, record: &Arc<Vulnerability>) -> Result<Arc<Vulnerability>, SourceError> {

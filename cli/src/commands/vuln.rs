@@ -239,7 +239,12 @@ pub(crate) async fn images(
         let found = images_page(session, &client, query).await?;
         rows.extend(found.images);
         warnings.extend(found.warnings);
-        (page, looked_at) = (next_page(&found.next_page)?, found.looked_at);
+        page = next_page(&found.next_page)?;
+
+        // A later page does not make up for the images that an earlier page lacked.
+        if looked_at.indexed >= looked_at.images {
+            looked_at = found.looked_at;
+        }
     }
     let columns: [Column<VulnerableImage>; 8] = [
         column("TAG", |row| {
@@ -278,6 +283,9 @@ pub(crate) async fn images(
                 format!(
                     "no feed has a record of {id}, so no image was checked for it; check the ID"
                 )
+            }
+            _ if looked_at.indexed < looked_at.images => {
+                "no matching image was found, but the search is incomplete".to_owned()
             }
             Some(id) => format!("{id} was not found in any analyzed image"),
             None => "no analyzed image has a known exploited vulnerability".to_owned(),

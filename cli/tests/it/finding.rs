@@ -194,6 +194,18 @@ fn control_characters_do_not_reach_the_terminal() {
 }
 
 #[test]
+fn an_incomplete_search_of_images_reports_no_absence() {
+    let partial = json!({"page": "1", "next_page": "", "returned_count": 0, "images": [],
+        "looked_at": {"indexed": 1, "images": 2}});
+    let stub =
+        Stub::new(vec![("GET /kedge/v1/query/images/by-vulnerability", 200, partial.to_string())]);
+
+    let run = home(&stub).ok(&["vuln", "images", "CVE-1"]);
+    assert!(run.stderr.contains("the search is incomplete"), "{run:?}");
+    assert!(!run.stderr.contains("not found in any"), "{run:?}");
+}
+
+#[test]
 fn a_search_of_images_names_the_affected_sboms() {
     let empty = json!({"page": "1", "next_page": "", "returned_count": 0, "images": []});
     let images = ("GET /kedge/v1/query/images/by-vulnerability", 200, empty.to_string());

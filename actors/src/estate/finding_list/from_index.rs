@@ -96,7 +96,7 @@ impl<'a> IndexMatcher<'a> {
 
         Self {
             index,
-            source: Source { data, subject: None },
+            source: Source { data },
             cache: AdvisoryCache::default(),
             inputs,
             assets,

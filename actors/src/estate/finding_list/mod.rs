@@ -18,6 +18,8 @@
 //! `docs/decisions/033-triage.md`. `waivers` and `indirect` count what each waiver hides, `tickets`
 //! what remains of each ticket, and `ledger` how the findings change over time. `renames` follows
 //! a finding to a renamed package, and `evidence` decides whether a finding that has left is fixed.
+//! `search` finds the images with a vulnerability, and `covered` the assets of an exception.
+//! `lost_waivers` finds the waivers whose effect a rename has ended.
 
 mod adjuster;
 mod asset;
@@ -28,6 +30,7 @@ mod cache;
 mod candidates;
 mod counts;
 mod coverage;
+mod covered;
 mod dates;
 mod details;
 mod evidence;
@@ -39,6 +42,7 @@ mod indirect;
 mod inputs;
 mod ledger;
 mod loader;
+mod lost_waivers;
 mod overlay;
 mod paths;
 mod places;
@@ -47,6 +51,7 @@ mod reader;
 mod record;
 mod renames;
 mod row;
+mod search;
 mod selection;
 mod shared;
 mod sightings;
@@ -78,6 +83,7 @@ pub(super) use reader::DatedImage;
 pub use reader::{AssetReader, AssetRisk, AssetState, Progress};
 pub use record::{Match, Record, State};
 pub use row::FindingRow;
+pub use search::{Occurrence, VulnerabilityQuery, VulnerableImages};
 pub use selection::{FindingTotals, Proposal};
 pub use sightings::{FindingSet, Novelty, SightingChanges};
 pub use snapshot::{AssetSnapshot, FingerprintRules};

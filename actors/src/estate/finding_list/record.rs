@@ -70,10 +70,10 @@ pub struct Match {
     /// See [`FindingIdentity::source`].
     source_package: Box<str>,
     pub(super) fix: FixState,
-    pub(super) fixed_versions: Vec<String>,
+    pub fixed_versions: Vec<String>,
     pub(super) published: Option<Timestamp>,
     /// Label of the advisory's scope, such as `debian:12`.
-    pub(super) scope: String,
+    pub scope: String,
     /// Name of the version scheme.
     scheme: String,
     /// The bits of the CVSS base score.
@@ -97,6 +97,7 @@ pub(super) struct Adjustment {
 pub(super) struct Source {
     pub(super) document: String,
     pub(super) at: Option<Timestamp>,
+    pub(super) status: Status,
 }
 
 /// A match, shared by the assets in which it has the same state. The derived order breaks ties in
@@ -155,7 +156,11 @@ impl Adjustment {
 
         let state = State::of_rule(rule);
         let closing = remark.filter(|_| state != State::Suppressed);
-        let source = closing.map(|it| Source { document: it.document.clone(), at: it.at });
+        let source = closing.map(|it| Source {
+            document: it.document.clone(),
+            at: it.at,
+            status: it.status,
+        });
         Self { state, reason: reason.to_owned(), statement: None, source }
     }
 

@@ -24,7 +24,7 @@ pub(in crate::estate) struct Caches(parking_lot::Mutex<HashMap<AccountName, Arc<
 type Locked = OwnedMutexGuard<Cache>;
 
 /// An up-to-date cache, and the generation that it reflects.
-type Updated = (Locked, Option<Arc<Dataset>>);
+pub(super) type Updated = (Locked, Option<Arc<Dataset>>);
 
 impl Estate {
     /// Matches the current assets of all accounts, so that queries need not wait.

@@ -78,7 +78,7 @@ pub struct PaginatedVulnerableImageList {
     /// Number of images searched.
     #[serde(default)]
     pub looked_at: LookedAt,
-    /// Reasons why the list may be out of date. Omitted if there are none.
+    /// Reasons why the list may be incomplete or out of date. Omitted if there are none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
 }

@@ -2,7 +2,7 @@
 
 use crate::Context;
 use crate::error::AppError;
-use crate::findings::list::Reader;
+use crate::findings::list::{Reader, UPDATING};
 use crate::findings::search;
 use crate::findings::search::anchore::to_search_coverage;
 use crate::findings::search::kedge::vulnerable_image;
@@ -69,16 +69,26 @@ async fn preview_exception(
 ) -> Result<api::ExceptionPreview, AppError> {
     let subject = parse_subject(body)?;
     check_package(&subject.package)?;
-    let found = cx.system().estate().covered(&caller.account, &subject).await?;
-    let found = search::with_tags(cx, found).await?;
-    let (estate, account) = (cx.system().estate(), &caller.account);
+
+    let estate = cx.system().estate();
+    let account = &caller.account;
     let assets = Reader::of_caller(cx, caller).await?.assets;
-    let (sources, unchecked) = estate.covered_sources(account, &subject, assets.clone()).await?;
+    let (images, unchecked_images) = estate.covered(account, &subject).await?;
+    let (sources, unchecked_sources) =
+        estate.covered_sources(account, &subject, assets.clone()).await?;
+    let found = search::with_tags(cx, images.matches).await?;
+
     let mut warnings = Vec::new();
-    if unchecked > 0 {
-        warnings.push(format!("sources and SBOMs that could not be checked: {unchecked}"));
+    for (kind, count) in [("images", unchecked_images), ("sources and SBOMs", unchecked_sources)] {
+        if count > 0 {
+            warnings.push(format!("{kind} that could not be checked: {count}"));
+        }
+    }
+    if images.coverage.is_updating {
+        warnings.push(UPDATING.to_owned());
     }
     warnings.extend(estate.scope_warning(account, &subject.scope, assets).await?);
+
     Ok(api::ExceptionPreview {
         sources,
         warnings,

@@ -11,7 +11,7 @@ use kedge_model::import::{Change, ImageImport};
 use kedge_model::tokens::{AccountName, Caller};
 
 /// Imports a copy of `image` that stays in the index backlog, because its SBOM cannot be parsed.
-fn import_unreadable(image: &Image, number: usize) -> Command {
+pub(super) fn import_unreadable(image: &Image, number: usize) -> Command {
     let (digest, mut result) = (Digest::of(&number.to_le_bytes()), image.result.clone().unwrap());
     (result.sbom, result.sbom_content) = (result.files, result.files);
     let add = AddImage {

@@ -15,8 +15,9 @@ use kedge_api::kedge::finding_list::{ALL_STATES, FindingPage};
 use kedge_api::kedge::packages::{SearchPackages, SearchPackagesQuery, containing};
 use kedge_api::kedge::running::{ListRunningImages, RunningQuery};
 use kedge_api::kedge::search::{
-    QueryByVulnerabilityQuery, QueryImagesByVulnerability, SearchVulnerabilities,
-    SearchVulnerabilitiesQuery, VulnerabilityRecord, VulnerabilityRecordList, VulnerableImage,
+    PaginatedVulnerableImageList, QueryByVulnerabilityQuery, QueryImagesByVulnerability,
+    SearchVulnerabilities, SearchVulnerabilitiesQuery, VulnerabilityRecord,
+    VulnerabilityRecordList,
 };
 use kedge_api::kedge::summary::FindingCounts;
 use minijinja::context;
@@ -52,26 +53,26 @@ const AFFECTED: Table = Table {
 };
 
 /// Returns the images with a known exploited vulnerability, which are listed before the advisories.
-async fn exploited_images(visit: &Visit) -> Result<Vec<VulnerableImage>, PageError> {
+async fn exploited_images(visit: &Visit) -> Result<PaginatedVulnerableImageList, PageError> {
     let query = QueryByVulnerabilityQuery {
         known_exploited: Some(true),
         include_suppressed: Some(true),
         limit: u32::try_from(RECORDS).ok(),
         ..Default::default()
     };
-    Ok(visit.client.call(QueryImagesByVulnerability { query }).await?.images)
+    visit.client.call(QueryImagesByVulnerability { query }).await
 }
 
 /// Loads the default view, which shows the findings to fix first.
 async fn first(visit: &Visit) -> Content {
-    let (images, missing) = match if_allowed(exploited_images(visit).await) {
+    let (exploited, missing) = match if_allowed(exploited_images(visit).await) {
         // CISA KEV data is missing. The page explains how to get it.
         Err(PageError::Rejected { status: StatusCode::CONFLICT, message, .. }) => {
             (None, Some(message))
         }
-        images => (images?, None),
+        exploited => (exploited?, None),
     };
-    Ok(context! { records => (), images => images.map(Serde), next => (), missing })
+    Ok(context! { records => (), exploited => exploited.map(Serde), next => (), missing })
 }
 
 /// Returns the names of installed packages that contain the text, and whether there are more.
@@ -135,14 +136,14 @@ pub(crate) async fn list(visit: Visit) -> Content {
     let (records, next) = match try_join_all(pages).await {
         // CISA KEV data is missing. The page explains how to get it.
         Err(PageError::Rejected { status: StatusCode::CONFLICT, message, .. }) => {
-            return Ok(context! { records => (), images => (), next => (), missing => message });
+            return Ok(context! { records => (), exploited => (), next => (), missing => message });
         }
         pages => merge(pages?),
     };
     let next = next.map(|next| visit.link("after", &next));
-    let images = if query.kev.is_some() { Some(exploited_images(&visit).await?) } else { None };
+    let exploited = if query.kev.is_some() { Some(exploited_images(&visit).await?) } else { None };
     Ok(
-        context! { records => Serde(records), images => images.map(Serde), next, names, has_more_names },
+        context! { records => Serde(records), exploited => exploited.map(Serde), next, names, has_more_names },
     )
 }
 

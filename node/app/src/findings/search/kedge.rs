@@ -5,6 +5,7 @@ use crate::assets::content::package_type_name;
 use crate::assets::images::ImageView;
 use crate::assets::images::kedge::{action, verdict};
 use crate::error::AppError;
+use crate::findings::list::coverage_warnings;
 use crate::findings::search;
 use crate::findings::search::anchore::{
     Page, affected_versions, check_ids, parse_severity, to_image_reference, to_search_coverage,
@@ -13,14 +14,14 @@ use crate::handler::{Handlers, Serialized, large};
 use crate::identity::Identity;
 use crate::runtime::inventory::running::{require_placement, running_counts};
 use crate::system::status::stale_results_warning;
-use kedge_actors::estate::{Occurrence, VulnerabilitySelector, Window};
+use kedge_actors::estate::Window;
+use kedge_actors::estate::finding_list::{Occurrence, VulnerabilityQuery, VulnerableImages};
 use kedge_actors::feeds::search::{Record, Search};
 use kedge_api::anchore::search::SEARCH_PAGE_MAX;
 use kedge_api::kedge::findings::convert::{epss, fix_word, kev, not_checked, severities};
 use kedge_api::kedge::search as api;
 use kedge_api::kedge::search::{Operations, QueryImagesByVulnerability, SearchVulnerabilities};
-use kedge_artifact::advisory::{Affected, FixState, Verdict, VulnerabilityStatus};
-use kedge_artifact::finding::Finding;
+use kedge_artifact::advisory::{Affected, Verdict, VulnerabilityStatus};
 use kedge_artifact::package::PackageKind;
 use kedge_artifact::purl;
 use kedge_artifact::time::Timestamp;
@@ -51,30 +52,28 @@ async fn query_images_by_vulnerability(
         limit,
     } = query;
     let page = Page::new(page, limit);
-    let minimum_severity = parse_severity(minimum_severity.as_deref())?;
-    let (exploited_only, running_only) =
-        (known_exploited.unwrap_or(false), running.unwrap_or(false));
+    let exploited_only = known_exploited.unwrap_or(false);
+    let running_only = running.unwrap_or(false);
     let verdict_filter = verdict_filter.map(action);
-    let matches = move |finding: &Finding| {
-        namespace.as_ref().is_none_or(|scope| *scope == finding.scope.label())
-            && affected_package.as_ref().is_none_or(|name| *name == finding.package_name)
-            && minimum_severity.is_none_or(|minimum| finding.severity >= minimum)
-            && !(exploited_only && finding.kev.is_none())
-            && !(vendor_only.unwrap_or(true) && finding.fix.state == FixState::WontFix)
+    let query = VulnerabilityQuery {
+        id: vulnerability_id,
+        exploited_only,
+        scope: namespace,
+        package: affected_package,
+        min_severity: parse_severity(minimum_severity.as_deref())?,
+        omit_wont_fix: vendor_only.unwrap_or(true),
+        include_waived: include_suppressed.unwrap_or(false),
     };
-    let selector = (
-        select_vulnerabilities(vulnerability_id, exploited_only)?,
-        include_suppressed.unwrap_or(false),
-    );
-    if exploited_only {
-        cx.system().feeds().require_kev_data().await?;
-    }
+    check_query(cx, &query).await?;
+
     // The verdict and running filters apply after the search, so pagination must follow them.
     let filters_images = verdict_filter.is_some() || running_only;
     let (estate, window) = (cx.system().estate(), page.window());
     let search_window = if filters_images { Window { skip: 0, limit: usize::MAX } } else { window };
-    let mut found =
-        estate.with_vulnerability(&caller.account, selector, matches, search_window).await?;
+    let result = estate.with_vulnerability(&caller.account, query, search_window).await?;
+    let warnings = warnings(cx, &result);
+    let mut found = result.matches;
+
     let digests = found.images.iter().map(|(image, _)| image.digest).collect();
     let verdicts = estate.verdicts(&caller.account, digests).await?;
     if running_only {
@@ -105,36 +104,45 @@ async fn query_images_by_vulnerability(
         next_page: page.next(found.has_more),
         page: page.number.to_string(),
         looked_at: to_search_coverage(found.indexed),
-        warnings: stale_results_warning(cx).into_iter().collect(),
+        warnings,
     })
 }
 
-fn select_vulnerabilities(
-    id: Option<String>,
-    exploited_only: bool,
-) -> Result<VulnerabilitySelector, AppError> {
-    match id {
-        Some(id) => Ok(VulnerabilitySelector::Id(id)),
-        None if exploited_only => Ok(VulnerabilitySelector::Exploited),
-        None => {
-            let text = "vulnerability_id is required unless known_exploited=true is set";
-            Err(AppError::invalid(text))
-        }
+async fn check_query(cx: &Context, query: &VulnerabilityQuery) -> Result<(), AppError> {
+    if query.exploited_only {
+        cx.system().feeds().require_kev_data().await?;
+    } else if query.id.is_none() {
+        let text = "vulnerability_id is required unless known_exploited=true is set";
+        return Err(AppError::invalid(text));
     }
+    Ok(())
+}
+
+/// Returns the reasons why the result may lack images.
+fn warnings(cx: &Context, result: &VulnerableImages) -> Vec<String> {
+    let mut warnings = Vec::from_iter(stale_results_warning(cx));
+    if !result.has_data {
+        let text = "No image was searched, because there is no vulnerability data. Run 'kedgectl \
+                    feed status' for details.";
+        warnings.push(text.to_owned());
+    } else if result.coverage.assets > 0 {
+        warnings.extend(coverage_warnings(&result.coverage));
+    }
+    warnings
 }
 
 pub(crate) fn vulnerable_image(
     (row, findings): &(ImageView, Vec<Occurrence>),
 ) -> api::VulnerableImage {
-    let package = |Occurrence { finding, suppression }: &Occurrence| api::VulnerablePackage {
-        vulnerability_id: finding.vulnerability.clone(),
-        name: finding.package_name.clone(),
-        version: finding.package_version.clone(),
-        kind: package_type_name(finding.package_kind).to_owned(),
-        namespace: finding.scope.label(),
-        severity: finding.severity.title().to_owned(),
-        fix: finding.fix.versions.clone(),
-        suppressed_by: suppression.as_ref().map(|(rule, _)| rule.clone()),
+    let package = |Occurrence { record, suppression }: &Occurrence| api::VulnerablePackage {
+        vulnerability_id: record.advisory.clone(),
+        name: record.package.clone(),
+        version: record.version.clone(),
+        kind: package_type_name(record.kind).to_owned(),
+        namespace: record.scope.clone(),
+        severity: record.severity.title().to_owned(),
+        fix: record.fixed_versions.clone(),
+        suppressed_by: suppression.as_ref().map(|(rule, _)| (*rule).to_owned()),
         suppression_reason: suppression.as_ref().map(|(_, reason)| reason.clone()),
     };
     let affected_packages = findings.iter().map(package).collect();
