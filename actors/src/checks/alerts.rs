@@ -7,7 +7,7 @@ use crate::runtime::shared::{blocking, free};
 use kedge_artifact::digest::Digest;
 use kedge_artifact::finding::Finding;
 use kedge_policy::evaluation::{FinalReason, PolicyFinding};
-use kedge_policy::gates::vulnerabilities::trigger_id;
+use kedge_policy::gates::vulnerabilities::{denied_ids, trigger_id};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -20,6 +20,8 @@ pub struct Reasons {
     pub count: u64,
     /// Gate, trigger and trigger ID of each `stop` finding.
     stops: BTreeSet<String>,
+    /// The denylisted vulnerabilities among them, which no trigger ID names.
+    denied_ids: BTreeSet<String>,
     /// Hashes that are equal for two builds with the same problem. A series of alerts stores them, so a
     /// change to [`cause`] can repeat messages.
     pub(crate) causes: BTreeSet<u64>,
@@ -49,12 +51,14 @@ impl Reasons {
             causes.insert(cause_hash("denylisted"));
         }
 
+        let denied_ids = stops.clone().flat_map(denied_ids).map(str::to_owned).collect();
         let stops: Vec<String> =
             stops.map(|it| format!("{}\0{}\0{}", it.gate, it.trigger, it.trigger_id)).collect();
         Self {
             decided_by: verdict.final_action_reason,
             count: stops.len() as u64,
             stops: stops.into_iter().collect(),
+            denied_ids,
             causes,
         }
     }
@@ -80,6 +84,7 @@ impl Reasons {
         let id = trigger_id(finding);
         let has = |trigger| self.stops.contains(&format!("vulnerabilities\0{trigger}\0{id}"));
         ["package", "kev_list"].into_iter().any(has)
+            || self.denied_ids.iter().any(|denied| finding.is_about(denied))
     }
 
     /// Returns true if these reasons include any that `other` lacks.

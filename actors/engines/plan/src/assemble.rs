@@ -9,22 +9,33 @@ use crate::reasons;
 use crate::scenario::{Change, Scenario, State};
 use crate::steps::{Describer, other_base};
 use crate::text::{agree, count};
+use kedge_artifact::finding::Finding;
 use kedge_artifact::not_checked::not_checked;
 use kedge_remedy::{FixPlan, FixStep, FixStepKind, NotChecked, PlanBase, PlanOutcome, PlanVerdict};
 
 /// Computes the fix plan of an asset.
 #[must_use]
 pub fn plan(asset: &Asset<'_>, checks: &Checks<'_>) -> FixPlan {
+    plan_with_selection(asset, checks, &|_| false)
+}
+
+/// Like [`plan`], but the OS packages with a selected finding get their own step.
+#[must_use]
+pub fn plan_with_selection(
+    asset: &Asset<'_>,
+    checks: &Checks<'_>,
+    is_selected: &dyn Fn(&Finding) -> bool,
+) -> FixPlan {
     let mut notes = Vec::new();
     let bases = base::compare(asset, checks, &mut notes);
     let is_blocked = |plan: &FixPlan| plan.after_required.verdict == Some(PlanVerdict::Blocked);
-    let mut plan = assemble(asset, checks, bases.first());
+    let mut plan = assemble(asset, checks, bases.first(), is_selected);
     let mut chosen = bases.first();
     if let Some(first) = chosen.filter(|_| is_blocked(&plan)) {
         // A base from a later series may pass. So may the current base, if a rule rejects the others.
         let later = bases.iter().find(|it| !it.is_in_series && it.risk() < first.risk());
         let others = later.map(Some).into_iter().chain([None]);
-        let mut plans = others.map(|base| (assemble(asset, checks, base), base));
+        let mut plans = others.map(|base| (assemble(asset, checks, base, is_selected), base));
         if let Some(passing) = plans.find(|(plan, _)| !is_blocked(plan)) {
             let name = asset.candidates[first.candidate].name;
             notes.push(format!("On {name}, the image would still be blocked."));
@@ -44,10 +55,17 @@ pub fn plan(asset: &Asset<'_>, checks: &Checks<'_>) -> FixPlan {
     plan
 }
 
-fn assemble(asset: &Asset<'_>, checks: &Checks<'_>, base: Option<&Rebased>) -> FixPlan {
-    let scenario = smallest_upgrades(Scenario::new(asset, checks, base), checks);
+fn assemble(
+    asset: &Asset<'_>,
+    checks: &Checks<'_>,
+    base: Option<&Rebased>,
+    is_selected: &dyn Fn(&Finding) -> bool,
+) -> FixPlan {
+    let mut scenario = smallest_upgrades(Scenario::new(asset, checks, base), checks);
     let assessments = Assessments::of(&scenario, checks);
-    let required = minimal::select(&scenario, checks, &assessments);
+    let mut required = minimal::select(&scenario, checks, &assessments);
+    required.changes = scenario.join_os_packages(&required.changes, is_selected);
+
     let describer = Describer::new(&scenario, &assessments);
     let mut steps: Vec<FixStep> = scenario.changes.iter().map(|it| describer.step(it)).collect();
     for &index in &required.changes {

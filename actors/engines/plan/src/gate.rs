@@ -5,7 +5,7 @@ use crate::scenario::State;
 use kedge_artifact::enrichment::KEV_MISSING;
 use kedge_artifact::finding::Finding;
 use kedge_policy::evaluation::{FinalReason, PolicyFinding};
-use kedge_policy::gates::vulnerabilities::trigger_id;
+use kedge_policy::gates::vulnerabilities::{denied_ids, trigger_id};
 use kedge_policy::{Action, Evaluation};
 use kedge_remedy::PlanVerdict;
 use std::borrow::Cow;
@@ -119,16 +119,11 @@ fn blocked_ids(result: &PolicyFinding, findings: &[&Finding]) -> Vec<Option<Stri
     if names_finding(result) {
         return vec![Some(result.trigger_id.clone())];
     }
-    if (result.gate.as_str(), result.trigger.as_str()) == ("vulnerabilities", "denylist") {
-        // The rule has one result, whose message lists the IDs in single quotes.
-        let ids: Vec<&str> = result.message.split('\'').skip(1).step_by(2).collect();
-        let denied = findings.iter().filter(|finding| ids.iter().any(|id| finding.is_about(id)));
-        let denied: Vec<_> = denied.map(|finding| Some(trigger_id(finding))).collect();
-        if !denied.is_empty() {
-            return denied;
-        }
-    }
-    vec![None]
+
+    let ids = denied_ids(result);
+    let denied = findings.iter().filter(|finding| ids.iter().any(|id| finding.is_about(id)));
+    let denied: Vec<_> = denied.map(|finding| Some(trigger_id(finding))).collect();
+    if denied.is_empty() { vec![None] } else { denied }
 }
 
 fn blocking_ids(

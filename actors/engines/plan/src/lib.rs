@@ -36,7 +36,7 @@ mod text;
 mod assemble;
 
 pub use advice::Advice;
-pub use assemble::plan;
+pub use assemble::{plan, plan_with_selection};
 pub use base::is_newer_tag;
 pub use input::{Asset, BaseCandidate, Checks, CurrentBase, PolicyCheck, Prediction, Threshold};
 pub use versions::is_major_upgrade;

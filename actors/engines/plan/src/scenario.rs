@@ -11,7 +11,7 @@ use kedge_artifact::package::{Package, PackageId};
 use kedge_artifact::problem::Problem;
 use kedge_artifact::sbom::Sbom;
 use kedge_remedy::FixStepKind;
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 
 /// One step of a plan, before it is described.
 pub(crate) struct Change<'a> {
@@ -55,6 +55,13 @@ impl<'a> Change<'a> {
             }
             None => self.packages.extend(members.map(|package| (package, None))),
         }
+    }
+
+    fn absorb(&mut self, other: Self) {
+        self.packages.extend(other.packages);
+        self.before.extend(other.before);
+        self.after.extend(other.after);
+        self.from_base &= other.from_base;
     }
 
     /// Takes the alternative if it fixes every blocking finding and adds no finding.
@@ -154,6 +161,38 @@ impl<'a> Scenario<'a> {
         Self { asset, rebased, layers, changes, new_gaps }
     }
 
+    /// Joins the changes of OS packages, because one command installs them. Those that are required, or
+    /// that fix a selected finding, stay apart from the others. Returns the new indexes of `required`.
+    pub(crate) fn join_os_packages(
+        &mut self,
+        required: &[usize],
+        is_selected: &dyn Fn(&Finding) -> bool,
+    ) -> Vec<usize> {
+        let mut joined_required = Vec::new();
+        let mut os_changes: BTreeMap<(bool, bool), Change<'a>> = BTreeMap::new();
+        for (index, change) in std::mem::take(&mut self.changes).into_iter().enumerate() {
+            let is_required = required.contains(&index);
+            if change.kind != FixStepKind::OsPackages {
+                joined_required.extend(is_required.then_some(self.changes.len()));
+                self.changes.push(change);
+                continue;
+            }
+
+            let key = (is_required, change.fixed().into_iter().any(is_selected));
+            if let Some(known) = os_changes.get_mut(&key) {
+                known.absorb(change);
+            } else {
+                os_changes.insert(key, change);
+            }
+        }
+
+        for ((is_required, _), change) in os_changes {
+            joined_required.extend(is_required.then_some(self.changes.len()));
+            self.changes.push(change);
+        }
+        joined_required
+    }
+
     /// Adds the new base to a selection that depends on it.
     pub(crate) fn with_dependencies(&self, selection: &[usize]) -> Vec<usize> {
         let mut complete = selection.to_vec();
@@ -238,14 +277,13 @@ pub(crate) fn start<'a>(
     rebased.map_or((asset.sbom, asset.matches), |it| (&it.sbom, &it.matches))
 }
 
-/// Returns one change for each library or family, and one for all OS packages.
+/// Returns one change for each unit that has a fix.
 fn upgrades<'a>(
     units: &[Unit<'a>],
     findings: &ByPackage<'a>,
     search: &mut Search<'_>,
 ) -> Vec<Change<'a>> {
     let targets = search.run(&units.iter().collect::<Vec<_>>(), Reach::AnyVersion);
-    let mut os = Change::new(FixStepKind::OsPackages);
     let mut changes = Vec::new();
     let (mut distant_units, mut distant_indexes) = (Vec::new(), Vec::new());
     for (unit, target) in units.iter().zip(targets) {
@@ -257,10 +295,7 @@ fn upgrades<'a>(
             continue;
         }
         if lead.kind.is_os() {
-            os.packages.extend(change.packages);
-            os.before.extend(change.before);
-            os.after.extend(change.after);
-            os.from_base &= change.from_base;
+            changes.push(Change { kind: FixStepKind::OsPackages, ..change });
             continue;
         }
         if !is_in_series(lead, &version) || is_pre_release(lead, &version) {
@@ -273,6 +308,5 @@ fn upgrades<'a>(
     for (index, alternative) in distant_indexes.into_iter().zip(alternatives) {
         changes[index].alternative = alternative;
     }
-    changes.extend(Some(os).filter(|os| !os.packages.is_empty()));
     changes
 }

@@ -13,6 +13,7 @@ use kedge_api::kedge::fix_plan::{
     FixPlan, FixPlanQuery, FixStepKind, GetImageFixPlan, GetSourceFixPlan, Operations,
     SourceFixPlanQuery,
 };
+use kedge_artifact::finding::Finding;
 use kedge_artifact::reference::Reference;
 use kedge_artifact::sbom::Sbom;
 use kedge_model::image::{Image, ImageTag};
@@ -22,6 +23,7 @@ use kedge_plan::{Asset, BaseCandidate, Checks, CurrentBase, PolicyCheck, Predict
 use kedge_state::row::StateError;
 use kedge_state::{image, policy, tag};
 use std::cmp::Reverse;
+use std::collections::HashSet;
 use std::sync::Arc;
 
 pub(crate) fn handlers() -> Handlers<Operations> {
@@ -44,14 +46,36 @@ struct Base<T> {
     content: T,
 }
 
-pub(super) async fn get_image_fix_plan(
+/// The findings of a ticket, whose OS packages get their own step.
+#[derive(Clone, Default)]
+pub(super) struct SelectedFindings {
+    pub(super) vulnerabilities: HashSet<String>,
+    pub(super) packages: HashSet<String>,
+}
+
+impl SelectedFindings {
+    pub(super) fn contains(&self, vulnerability: &str, package: &str) -> bool {
+        self.vulnerabilities.contains(vulnerability) && self.packages.contains(package)
+    }
+}
+
+async fn get_image_fix_plan(
     cx: &Context,
     caller: &Identity,
     GetImageFixPlan { image_digest, query }: GetImageFixPlan,
 ) -> Result<FixPlan, AppError> {
-    let FixPlanQuery { tag, policy_id } = query;
+    plan_image(cx, caller, &image_digest, query, SelectedFindings::default()).await
+}
+
+pub(super) async fn plan_image(
+    cx: &Context,
+    caller: &Identity,
+    image_digest: &str,
+    FixPlanQuery { tag, policy_id }: FixPlanQuery,
+    selected: SelectedFindings,
+) -> Result<FixPlan, AppError> {
     let reference = tag.as_deref().map(parse_tag).transpose()?;
-    let image = images::analyzed_image(cx, caller, &image_digest, Permission::GetImage).await?;
+    let image = images::analyzed_image(cx, caller, image_digest, Permission::GetImage).await?;
     let permission = Permission::GetImageEvaluation;
     let policy_id = policy_to_use(cx, caller, permission, &image.digest, policy_id).await?;
     let evaluator = cx.system().evaluator();
@@ -65,7 +89,7 @@ pub(super) async fn get_image_fix_plan(
     let predictor = evaluator.predictor(&image, mapped, policy_id.as_deref()).await?;
     let bases = bases(cx, &image).await?;
     let name = tag.unwrap_or_else(|| image.digest.to_string());
-    crate::blocking(move || compute(&name, "image", &predictor, &bases)).await
+    crate::blocking(move || compute(&name, "image", &predictor, &bases, &selected)).await
 }
 
 /// Plans for a denial or a message, which have no caller and may name any image of the account.
@@ -78,23 +102,33 @@ pub(crate) async fn image_plan(
     let evaluator = cx.system().evaluator();
     let predictor = evaluator.predictor(image, Name::of_full_tag(tag), Some(policy_id)).await?;
     let (bases, name) = (bases(cx, image).await?, tag.to_owned());
-    crate::blocking(move || compute(&name, "image", &predictor, &bases)).await
+    let selected = SelectedFindings::default();
+    crate::blocking(move || compute(&name, "image", &predictor, &bases, &selected)).await
 }
 
-pub(super) async fn get_source_fix_plan(
+async fn get_source_fix_plan(
     cx: &Context,
     caller: &Identity,
     GetSourceFixPlan { source_id, query }: GetSourceFixPlan,
 ) -> Result<FixPlan, AppError> {
-    let SourceFixPlanQuery { policy_id } = query;
-    let source = find_source(cx, caller, &source_id).await?;
+    plan_source(cx, caller, &source_id, query, SelectedFindings::default()).await
+}
+
+pub(super) async fn plan_source(
+    cx: &Context,
+    caller: &Identity,
+    source_id: &str,
+    SourceFixPlanQuery { policy_id }: SourceFixPlanQuery,
+    selected: SelectedFindings,
+) -> Result<FixPlan, AppError> {
+    let source = find_source(cx, caller, source_id).await?;
     let policy_id =
         policy_to_use(cx, caller, Permission::GetSourceEvaluation, &source.id, policy_id).await?;
     let name = names::of_source(&source);
     let predictor = cx.system().evaluator().predictor(&source, name, policy_id.as_deref()).await?;
     let noun = if source.name.is_repository() { "source" } else { "SBOM" };
     let name = source.name.to_string();
-    crate::blocking(move || compute(&name, noun, &predictor, &Bases::default())).await
+    crate::blocking(move || compute(&name, noun, &predictor, &Bases::default(), &selected)).await
 }
 
 /// Returns the requested policy, or else the active policy. Returns `None` if there is none, or if
@@ -189,7 +223,13 @@ async fn newer_images(
     .await
 }
 
-fn compute(name: &str, noun: &str, predictor: &Predictor, bases: &Bases) -> FixPlan {
+fn compute(
+    name: &str,
+    noun: &str,
+    predictor: &Predictor,
+    bases: &Bases,
+    selected: &SelectedFindings,
+) -> FixPlan {
     let (sbom, matches) = (predictor.sbom(), predictor.matches());
     let base = bases.current.as_ref().map(|Base { name, digest, content }| CurrentBase {
         name,
@@ -218,7 +258,9 @@ fn compute(name: &str, noun: &str, predictor: &Predictor, bases: &Bases) -> FixP
         threshold: Threshold::default(),
         accepts_gap: &|_| false,
     };
-    let mut plan = kedge_plan::plan(&asset, &checks);
+    let is_selected =
+        |finding: &Finding| selected.contains(finding.display_id(), &finding.package_name);
+    let mut plan = kedge_plan::plan_with_selection(&asset, &checks, &is_selected);
     let has = |kind| plan.steps.iter().any(|step| step.kind == kind);
     if has(FixStepKind::OsPackages) && !has(FixStepKind::BaseImage) {
         plan.notes.extend(bases.advice.clone());

@@ -1,7 +1,7 @@
 //! The steps of fix plans in tickets and in messages about blocked images. A message is sent
 //! without the steps that cannot be computed.
 
-use super::fix_plan::{get_image_fix_plan, get_source_fix_plan, image_plan};
+use super::fix_plan::{SelectedFindings, image_plan, plan_image, plan_source};
 use crate::Context;
 use crate::error::AppError;
 use crate::identity::Identity;
@@ -12,13 +12,11 @@ use crate::limits::{
 use kedge_actors::estate::finding_list::{Asset, AssetKind, FindingQuery, Grouping, RowOrder};
 use kedge_api::kedge::finding_list::FINDING_PAGE_MAX;
 use kedge_api::kedge::fix_plan::{
-    FixPlanQuery, FixStep, FixStepKind, GetImageFixPlan, GetSourceFixPlan, PlanFinding,
-    SourceFixPlanQuery, StepInstruction,
+    FixPlanQuery, FixStep, FixStepKind, PlanFinding, SourceFixPlanQuery, StepInstruction,
 };
 use kedge_model::image::Image;
 use kedge_notify::asset::{FIXES_DETAIL, FIXES_NOTE_DETAIL, Fix, FixCommand};
 use kedge_state::policy;
-use std::collections::HashSet;
 use tokio::time::{Instant, timeout_at};
 
 /// Lets the notification service request fix plans.
@@ -144,24 +142,23 @@ async fn selected_steps(
     };
     let vulnerabilities = rows(Grouping::Vulnerability).await?.page.rows;
     let packages = rows(Grouping::Upgrade).await?.page.rows;
-    let ids: HashSet<&String> = vulnerabilities.iter().map(|row| &row.record.id).collect();
-    let names: HashSet<&String> = packages.iter().map(|row| &row.record.package).collect();
+    let selected = SelectedFindings {
+        vulnerabilities: vulnerabilities.iter().map(|row| row.record.id.clone()).collect(),
+        packages: packages.iter().map(|row| row.record.package.clone()).collect(),
+    };
+
     let mut steps = match asset.kind {
         AssetKind::Image => {
             let query = FixPlanQuery::default();
-            get_image_fix_plan(cx, caller, GetImageFixPlan { image_digest: asset.id(), query })
-                .await?
-                .steps
+            plan_image(cx, caller, &asset.id(), query, selected.clone()).await?.steps
         }
         AssetKind::Source | AssetKind::Sbom => {
             let query = SourceFixPlanQuery::default();
-            get_source_fix_plan(cx, caller, GetSourceFixPlan { source_id: asset.id(), query })
-                .await?
-                .steps
+            plan_source(cx, caller, &asset.id(), query, selected.clone()).await?.steps
         }
     };
-    let is_selected =
-        |it: &PlanFinding| ids.contains(&it.vulnerability) && names.contains(&it.package);
+
+    let is_selected = |it: &PlanFinding| selected.contains(&it.vulnerability, &it.package);
     let helps = |step: &FixStep| step.fixed.iter().any(is_selected);
     let needs_base = steps.iter().any(|step| step.needs_base && helps(step));
     steps.retain(|step| helps(step) || (needs_base && step.kind == FixStepKind::BaseImage));

@@ -5,7 +5,7 @@ use kedge_artifact::advisory::SeverityRank;
 use kedge_artifact::problem::Problem;
 use kedge_artifact::sbom::Sbom;
 use kedge_plan::{Asset, Checks, Threshold};
-use kedge_remedy::PlanVerdict;
+use kedge_remedy::{FixStep, PlanVerdict};
 
 const HIGH: Threshold =
     Threshold { severity: Some(SeverityRank::High), known_exploited: false, secret_count: 0 };
@@ -109,4 +109,59 @@ fn no_upgrade_replaces_a_signature() {
     assert!(plan.notes.iter().any(|note| note.contains("its own signatures")));
     let plan = setup.plan(&sbom(vec![npm("b", "1.0.0")]), &feed());
     assert_eq!(plan.summary, "This image needs a trusted signature or attestation");
+}
+
+/// Returns an image with four OS packages, of which the first two have `CVE-2030-1`.
+fn os_packages() -> (Sbom, Feed) {
+    let feed = Feed::default()
+        .with("debian:12 curl", "CVE-2030-1", SeverityRank::Low, &["..2-1"])
+        .with("debian:12 git", "CVE-2030-1", SeverityRank::Low, &["..2-1"])
+        .with("debian:12 perl", "CVE-2030-2", SeverityRank::Low, &["..2-1"])
+        .with("debian:12 zlib", "CVE-2030-3", SeverityRank::Low, &["..2-1"]);
+    let packages = ["curl", "git", "perl", "zlib"].map(|name| deb(name, "1-1"));
+    (sbom(packages.into()), feed)
+}
+
+fn package_names(step: &FixStep) -> Vec<&str> {
+    step.packages.iter().map(|package| package.name.as_str()).collect()
+}
+
+#[test]
+fn only_the_os_packages_that_block_are_required() {
+    let (sbom, feed) = os_packages();
+    let by_id = stop_rule("vulnerabilities", "denylist", &[("vulnerability_ids", "CVE-2030-1")]);
+    let by_version = stop_rule("packages", "denylist", &[("name", "perl"), ("version", "1-1")]);
+
+    for (rule, required, optional) in [
+        (by_id, &["curl", "git"][..], &["perl", "zlib"][..]),
+        (by_version, &["perl"], &["curl", "git", "zlib"]),
+    ] {
+        let plan =
+            Setup { policy: Some(&policy(vec![rule])), ..Setup::default() }.plan(&sbom, &feed);
+
+        assert_eq!(plan.summary, "1 change makes this image pass");
+        assert_eq!(plan.steps.iter().map(package_names).collect::<Vec<_>>(), [required, optional]);
+    }
+}
+
+#[test]
+fn the_os_packages_of_selected_findings_are_their_own_step() {
+    let (sbom, feed) = os_packages();
+    let matches = feed.find(&sbom);
+    let asset = Asset {
+        name: "a",
+        noun: "image",
+        sbom: &sbom,
+        matches: &matches,
+        problems: &[],
+        base: None,
+        candidates: &[],
+    };
+    let find = |sbom: &Sbom| feed.find(sbom);
+    let checks = Checks { find: &find, policy: None, threshold: HIGH, accepts_gap: &|_| false };
+
+    let plan = kedge_plan::plan_with_selection(&asset, &checks, &|it| it.is_about("CVE-2030-1"));
+    let mut steps: Vec<_> = plan.steps.iter().map(package_names).collect();
+    steps.sort();
+    assert_eq!(steps, [["curl", "git"], ["perl", "zlib"]]);
 }

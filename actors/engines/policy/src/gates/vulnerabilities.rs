@@ -5,6 +5,7 @@ use super::ratings::RatingMatch;
 use super::{
     CannotEvaluate, Dependency, Gate, Param, Rule, Sink, State, Trigger, Validator, report_gap,
 };
+use crate::evaluation::PolicyFinding;
 use crate::items::Items;
 use kedge_artifact::advisory::FixState;
 use kedge_artifact::finding::{Coverage, Finding, Matches};
@@ -176,6 +177,17 @@ fn denylist(rule: &Rule<'_>, sink: &mut Sink<'_, '_>) -> Result<(), CannotEvalua
         sink.fire_once(message(&detected), &[message(&sorted)]);
     }
     Ok(())
+}
+
+/// Returns the vulnerabilities that a result of the trigger `denylist` reports. Other results have none.
+#[must_use]
+pub fn denied_ids(result: &PolicyFinding) -> Vec<&str> {
+    if result.gate != GATE.name || result.trigger != "denylist" {
+        return Vec::new();
+    }
+
+    // The rule has one result, whose message lists the IDs in single quotes.
+    result.message.split('\'').skip(1).step_by(2).collect()
 }
 
 fn kev_list(rule: &Rule<'_>, sink: &mut Sink<'_, '_>) -> Result<(), CannotEvaluate> {
