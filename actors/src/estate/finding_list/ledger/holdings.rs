@@ -196,11 +196,16 @@ fn compare(old: &Group, new: &Group, fate: &dyn Fn(u64) -> Fate) -> Movement {
         let before = old.count(count.key).copied().unwrap_or_default();
         let closed = before.open.saturating_sub(count.open);
 
-        // These were opened and accepted in the same period.
-        let accepted = u64::from(count.accepted.saturating_sub(before.accepted + closed));
+        // These were opened and accepted in the same period. A further build that arrives with an
+        // accepted finding opens nothing, so only the repository's first one counts.
+        let mut accepted = u64::from(count.accepted.saturating_sub(before.accepted + closed));
+        if has_arrivals {
+            accepted = accepted.min(u64::from(before.open + before.accepted == 0));
+        }
+
         let added = u64::from(count.open.saturating_sub(before.open));
         movement.opened += added + accepted;
-        movement.copied += if has_arrivals && before.open > 0 { added + accepted } else { 0 };
+        movement.copied += if has_arrivals && before.open > 0 { added } else { 0 };
         movement.accepted += accepted;
     }
 
@@ -334,6 +339,21 @@ mod tests {
     fn a_new_finding_that_is_already_accepted_counts_as_both() {
         let accepted = movement(group("shop", &[1], 0, 0), group("shop", &[1], 0, 1));
         assert_eq!(accepted, Movement { opened: 1, accepted: 1, ..Movement::default() });
+    }
+
+    #[test]
+    fn further_builds_with_an_accepted_finding_change_nothing() {
+        let rebuilt = || group("shop", &[1, 2, 3, 4], 0, 4);
+        assert_eq!(movements(group("shop", &[1], 0, 1), Some(rebuilt())), BTreeMap::new());
+
+        // The period may also contain the decision, or the first build with the finding.
+        let none = Movement::default();
+        assert_eq!(
+            movement(group("shop", &[1], 1, 0), rebuilt()),
+            Movement { accepted: 1, ..none }
+        );
+        let first = movement(group("shop", &[1], 0, 0), rebuilt());
+        assert_eq!(first, Movement { opened: 1, accepted: 1, ..none });
     }
 
     #[test]
