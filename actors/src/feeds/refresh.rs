@@ -1,6 +1,6 @@
 //! The refresh job, which one node runs after a new generation is activated.
 //!
-//! `selection` uses the package index to find the tagged images that can be affected, and the
+//! `selection` uses the package index to find the current images that can be affected, and the
 //! `changes` to their packages. If a statement may be about one of these (`waived`), the job compares
 //! the image's own findings in both generations. It records the differences as events and
 //! notifications. A cursor in the job keeps a retry from repeating an event. Verdicts are the

@@ -1,5 +1,6 @@
 //! Looks up the images that a message is about: their names and findings, and whether they run.
 
+use super::releases;
 use super::running::Running;
 use crate::checks::alerts::Reasons;
 use crate::checks::names::ImageNames;
@@ -12,28 +13,39 @@ use kedge_assess::Name;
 use kedge_model::alert::OPENED_EVENT;
 use kedge_model::evaluation::Action;
 use kedge_model::image::Image;
-use kedge_model::notification::{Delivery, Resource, Topic};
-use kedge_notify::asset::{AssetDetails, AssetFinding, AssetLookup, IMAGE_DIGEST, IMAGE_TAG};
+use kedge_model::notification::{Delivery, IMAGE_VERDICT_EVENT, Resource, Topic};
+use kedge_notify::asset::{AssetDetails, AssetFinding, AssetLookup, Fix, IMAGE_DIGEST, IMAGE_TAG};
 use kedge_notify::limits::{ASSET_LOOKUP_TIMEOUT, ASSET_PLANS_MAX};
 use kedge_state::alert::{TagStatus, tag_status};
 use kedge_state::row::StateError;
 use kedge_state::{evaluation, image, policy, tag};
 use kedge_storage::kv::View;
 use std::cmp::Reverse;
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 /// Event types that report a verdict, which may be a failing one.
-const VERDICT_EVENTS: [&str; 2] = ["user.alert.opened", "user.checks.tag.policy_evaluation.update"];
+const VERDICT_EVENTS: [&str; 2] = [OPENED_EVENT, IMAGE_VERDICT_EVENT];
 
-/// Returns the details that can be found in time. A message is sent without the others.
-pub(super) async fn look_up(services: &Services, delivery: &Delivery) -> AssetLookup {
+/// Returns the delivery with its supported releases, and the details of its images. A message is sent
+/// without the parts that cannot be found in time.
+pub(super) async fn look_up(services: &Services, delivery: &Delivery) -> (Delivery, AssetLookup) {
+    let mut with_releases = delivery.clone();
     let mut found = AssetLookup::new();
-    let filled = tokio::time::timeout(ASSET_LOOKUP_TIMEOUT, fill(services, delivery, &mut found));
-    if filled.await.is_err() {
-        tracing::warn!(account = %delivery.account, "timed out looking up the assets of a message");
+    let lookups = futures::future::join(
+        releases::add(services, &mut with_releases),
+        fill(services, delivery, &mut found),
+    );
+
+    let account = &delivery.account;
+    match tokio::time::timeout(ASSET_LOOKUP_TIMEOUT, lookups).await {
+        Ok((Ok(()), ())) => {}
+        Ok((Err(error), ())) => {
+            tracing::warn!(%account, %error, "failed to look up the releases of a message");
+        }
+        Err(_) => tracing::warn!(%account, "timed out looking up the assets of a message"),
     }
-    found
+    (with_releases, found)
 }
 
 async fn fill(services: &Services, delivery: &Delivery, found: &mut AssetLookup) {
@@ -50,11 +62,19 @@ async fn fill(services: &Services, delivery: &Delivery, found: &mut AssetLookup)
     }
     // Plans come last, because they take the longest.
     let Some(planner) = services.notifications.planner.get() else { return };
-    for (key, topic, resource) in blocked.into_iter().take(ASSET_PLANS_MAX) {
-        if let Ok(Some(image)) = services.shared.handle.read(|it| find_image(it, topic, resource)) {
-            let fixes = planner(image, resource.id.clone()).await;
-            found.entry(key).or_default().fixes = fixes;
+
+    // A verdict may be about the same image as an alert, and is then omitted from chat.
+    blocked.sort_by_key(|(_, topic, _)| topic.event != OPENED_EVENT);
+    let mut plans: HashMap<_, Vec<Fix>> = HashMap::new();
+    for (key, topic, resource) in blocked {
+        let image = services.shared.handle.read(|view| find_image(view, topic, resource));
+        let Ok(Some(image)) = image else { continue };
+
+        let subject = (&resource.account, &resource.id, image.digest);
+        if plans.len() < ASSET_PLANS_MAX && !plans.contains_key(&subject) {
+            plans.insert(subject, planner(image, resource.id.clone()).await);
         }
+        found.entry(key).or_default().fixes = plans.get(&subject).cloned().unwrap_or_default();
     }
 }
 
@@ -70,10 +90,19 @@ async fn describe(
     let Some(image) = shared.handle.read(|view| find_image(view, topic, resource))? else {
         return Ok(());
     };
-    if resource.id == image.digest.to_string() {
+    details.digest = Some(image.digest);
+
+    let is_named_by_digest = resource.id == image.digest.to_string();
+    if is_named_by_digest {
         let names = shared.handle.read(|view| ImageNames::read(view, &image))?;
         details.name = names.as_names().display().map(str::to_owned);
+
+        // The digest stands in for a tag that has moved, so that tag alone would name another image.
+        if let Some(name) = details.name.as_mut().filter(|_| topic.resource_kind == IMAGE_TAG) {
+            *name = format!("{name} (earlier build {})", image.digest.short());
+        }
     }
+
     let is_verdict = VERDICT_EVENTS.contains(&topic.event.as_str());
     if !is_verdict && topic.vulnerabilities.is_empty() {
         return Ok(());
@@ -84,7 +113,8 @@ async fn describe(
     };
     details.failed_rules = reasons.iter().flat_map(|reasons| reasons.triggers()).collect();
     if !is_verdict || reasons.is_some() {
-        let name = (topic.resource_kind == IMAGE_TAG).then(|| Name::of_full_tag(&resource.id));
+        let is_tag = topic.resource_kind == IMAGE_TAG && !is_named_by_digest;
+        let name = is_tag.then(|| Name::of_full_tag(&resource.id));
         let sbom = services.results.sbom(&image).await?;
         let matches = services.matcher.findings(&image, name.as_ref(), sbom).await?;
         let is_reported = |finding: &&Finding| match &reasons {
@@ -99,7 +129,7 @@ async fn describe(
 
 /// Returns the image of a resource. Only the first event of a topic has kept its digest. For the
 /// others, this is the image of the tag's alert, or else the image that the tag now points to.
-fn find_image(
+pub(super) fn find_image(
     view: &dyn View,
     topic: &Topic,
     resource: &Resource,

@@ -214,8 +214,8 @@ fn addressed(endpoint: &Endpoint, delivery: &Delivery) -> Endpoint {
 async fn attempt(services: &Services, delivery: &Delivery, endpoint: &Endpoint) -> FinishedAttempt {
     let endpoint = &addressed(endpoint, delivery);
     let notifications = &services.notifications;
-    let assets = assets::look_up(services, delivery).await;
-    let message = Message::with_assets(delivery, &endpoint.console_url, &assets);
+    let (completed, assets) = assets::look_up(services, delivery).await;
+    let message = Message::for_endpoint(&completed, endpoint, &assets);
     let sent = match notifications.open(endpoint) {
         Ok(secrets) => notifications.send(endpoint, &secrets, &message).await,
         Err(error) => Err(error),

@@ -4,6 +4,7 @@
 mod assets;
 pub(crate) mod delivery;
 pub(crate) mod new_image;
+pub mod releases;
 pub mod render;
 pub(crate) mod running;
 pub(crate) mod series;

@@ -11,10 +11,10 @@ use tokio::net::TcpListener;
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 
 /// A received request: its lowercase headers and its body.
-type Received = (BTreeMap<String, String>, Value);
+pub(crate) type Received = (BTreeMap<String, String>, Value);
 
 /// Starts a receiver that responds with these statuses in order.
-async fn receiver(statuses: &'static [u16]) -> (String, UnboundedReceiver<Received>) {
+pub(crate) async fn receiver(statuses: &'static [u16]) -> (String, UnboundedReceiver<Received>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}/hook?token=not-to-be-shown", listener.local_addr().unwrap());
     let (sender, received) = unbounded_channel();

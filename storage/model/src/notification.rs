@@ -29,6 +29,17 @@ pub const LEVEL: u32 = 8;
 /// The first cluster version with [`Incident`] rows, the `jsm` preset, OAuth 2.0 for email, Jira's
 /// additional fields, and structured notes in messages about findings.
 pub const INTEGRATIONS_LEVEL: u32 = 15;
+/// The first cluster version in which chat and email get one message for the events of a change, people
+/// get the new findings of images in use that have no tag, and topics store [`RELEASE_DETAIL`].
+pub const CHANGES_LEVEL: u32 = 24;
+
+/// Event type for a changed verdict of an image.
+pub const IMAGE_VERDICT_EVENT: &str = "user.checks.tag.policy_evaluation.update";
+/// Event type for a change in a tag's vulnerabilities.
+pub const VULNERABILITIES_EVENT: &str = "user.checks.tag.vulnerabilities.update";
+
+/// Key of a topic's details that each name an affected supported release, in sorted order.
+pub const RELEASE_DETAIL: &str = "supported_release";
 
 /// The effect of new vulnerability data on one image, used by selector conditions.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

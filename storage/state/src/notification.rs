@@ -3,14 +3,15 @@
 //! An *endpoint* is a destination whose *selectors* choose events. A *delivery* is one message to
 //! an endpoint. It holds one or more *topics*, each of which summarizes the events of one type. A
 //! delivery stays *open* for a while to collect related events. `route` turns events into
-//! deliveries, `pace` decides when they are due, and `send` leases them to senders and records the
-//! results. `incident` closes the incidents and issues of closed alerts.
+//! deliveries, `gather` joins those of one change, `pace` decides when they are due, and `send` leases
+//! them to senders and records the results. `incident` closes the incidents and issues of closed alerts.
 //!
 //! Every recorded event is passed to `route_event` in the same batch. Code that needs to notify
-//! users therefore only records an event. The only notification without an event is for known
-//! exploited vulnerabilities in a new image.
+//! users therefore only records an event. Notifications without an event report known exploited
+//! vulnerabilities in a new image, and new findings of an image in use that has no tag.
 
 mod dropped;
+mod gather;
 mod hold;
 mod incident;
 mod key;
@@ -22,6 +23,7 @@ mod send;
 mod topic;
 mod upgrade;
 
+pub(crate) use gather::refresh_cause;
 pub use hold::hold;
 pub(crate) use incident::{release_incidents, transfer_incidents};
 pub use query::{

@@ -5,7 +5,7 @@ use crate::apply::{Result, Work, reject};
 use crate::notification::{self, EventContext};
 use crate::row::{self, Kind, at};
 use crate::subscription::events;
-use crate::{evaluation, event, job, tag};
+use crate::{evaluation, event, job, tag, usage};
 use kedge_artifact::digest::Digest;
 use kedge_model::command::{ChangedVulnerabilities, ImageChange, RecordChanges, Response};
 use kedge_model::evaluation::Evaluation;
@@ -17,14 +17,11 @@ use kedge_model::limits::{
     CHANGES_MAX, CHANGES_NAMED_MAX, GATHER_MS, IMAGE_TAGS_MAX, JOBS_WAITING_MAX, REFRESH_GATHER_MS,
 };
 use kedge_model::message;
-use kedge_model::notification::ImageImpact;
+use kedge_model::notification::{CHANGES_LEVEL, Endpoint, ImageImpact, VULNERABILITIES_EVENT};
 use kedge_model::refresh::{Answer, Change, VerdictUpdate};
 use kedge_model::rejection::RejectionCode;
 use kedge_model::subscription::SubscriptionKind;
 use kedge_model::tokens::AccountName;
-
-/// Event type for a change in a tag's vulnerabilities.
-const VULNERABILITIES: &str = "user.checks.tag.vulnerabilities.update";
 
 /// A refresh has no rows of its own.
 pub(crate) const KINDS: &[Kind] = &[];
@@ -101,7 +98,7 @@ pub(crate) fn record(
     if command.done.is_some() && command.done <= known {
         return reject(RejectionCode::JobState, message::refresh_already_recorded());
     }
-    let cause = format!("refresh {}", held.id);
+    let cause = notification::refresh_cause(held.id);
     for (index, change) in command.changes.iter().enumerate() {
         let found = news.get(index).map(|news| EventContext {
             cause: &cause,
@@ -161,7 +158,7 @@ pub(crate) fn notify_new_image(
     let mut details = vec![("image_digest".to_owned(), digest.to_string())];
     events::mark(work, account, (SubscriptionKind::VulnUpdate, &name), &mut details)?;
     let draft = event::Draft {
-        kind: VULNERABILITIES,
+        kind: VULNERABILITIES_EVENT,
         level: EventLevel::Info,
         resource: ("image_tag", &name),
         message: message::new_image_exploited(),
@@ -222,6 +219,10 @@ fn record_tag_events(
         current.extend(current_tags(work, image, &older)?);
         current.truncate(IMAGE_TAGS_MAX);
     }
+    if current.is_empty() {
+        return found.map_or(Ok(()), |found| notify_untagged_image(work, image, found));
+    }
+
     let mut events = Vec::new();
     for tag in current {
         events.push(announce(work, change, &tag, more)?);
@@ -229,6 +230,34 @@ fn record_tag_events(
     // Notify once per image, however many tags it has. Prefer a tag with a subscription.
     let chosen = events.iter().find(|(_, is_subscribed)| *is_subscribed).or(events.first());
     chosen.map_or(Ok(()), |(event, _)| notification::route_event(work, event, found))
+}
+
+/// Sends people the new findings of an image in use that no tag points to. There is no event, because
+/// the contract's event would say that the tag's present image has changed.
+fn notify_untagged_image(
+    work: &mut Work<'_, '_>,
+    image: &Image,
+    found: &EventContext<'_>,
+) -> Result<()> {
+    if !work.knows(CHANGES_LEVEL)
+        || found.news.facts.is_empty()
+        || usage::reason(&work.txn, &image.account, &image.digest)?.is_none()
+    {
+        return Ok(());
+    }
+
+    let digest = image.digest.to_string();
+    let draft = event::Draft {
+        kind: VULNERABILITIES_EVENT,
+        level: EventLevel::Info,
+        // Selectors for this event type may require the resource type.
+        resource: ("image_tag", &digest),
+        message: message::vulnerabilities_changed(),
+        details: vec![("image_digest".to_owned(), digest.clone())],
+        service: "policy_engine",
+    };
+    let (_, record) = event::complete(work, &image.account, draft);
+    notification::route_event_to(work, &record, Some(found), &Endpoint::is_for_people)
 }
 
 /// Returns the tags that currently point to the image.
@@ -272,7 +301,7 @@ fn announce(
         work,
         &change.account,
         event::Draft {
-            kind: VULNERABILITIES,
+            kind: VULNERABILITIES_EVENT,
             level: EventLevel::Info,
             resource: ("image_tag", tag),
             message: message::vulnerabilities_changed(),

@@ -1,6 +1,7 @@
 //! Details about the assets of a message. They are not stored with the message, but looked up when
 //! it is sent.
 
+use kedge_artifact::digest::Digest;
 use kedge_model::tokens::AccountName;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -22,6 +23,7 @@ pub type AssetLookup = BTreeMap<(String, AccountName, String), AssetDetails>;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct AssetDetails {
+    pub digest: Option<Digest>,
     /// The newest tag of an image that the event identifies by digest.
     pub name: Option<String>,
     /// `None` if unknown.

@@ -22,6 +22,7 @@ mod kinds;
 mod mail;
 mod oauth;
 mod reach;
+mod repeats;
 mod request;
 mod signature;
 mod smtp;

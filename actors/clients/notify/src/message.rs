@@ -5,11 +5,14 @@ use crate::asset::{
 };
 use crate::limits::{ASSET_FINDINGS_MAX, ASSET_RULES_MAX, TITLE_CHARS_MAX};
 use crate::note::AssetNote;
+use crate::repeats::remove_repeats;
 use crate::title::{counted, title};
+use kedge_artifact::digest::Digest;
 use kedge_model::alert::CLOSED_EVENT;
+use kedge_model::limits::TOPIC_RELEASES_MAX;
 use kedge_model::notification::{
-    CLOSES_DETAIL, Delivery, ISSUE_DETAIL, Resource as StoredResource, Topic as Row,
-    Vulnerability as Found,
+    CLOSES_DETAIL, Delivery, Endpoint, ISSUE_DETAIL, RELEASE_DETAIL, Resource as StoredResource,
+    Topic as Row, Vulnerability as Found,
 };
 use kedge_model::ticket;
 use kedge_model::tokens::AccountName;
@@ -64,6 +67,12 @@ pub struct Topic {
     pub vulnerabilities: Vec<Vulnerability>,
     /// True if vulnerabilities were omitted.
     pub more_vulnerabilities: bool,
+    /// The first affected supported releases, as `NAME@VERSION`.
+    #[serde(default)]
+    pub releases: Vec<String>,
+    /// True if releases were omitted.
+    #[serde(default)]
+    pub more_releases: bool,
     /// The steps that fix a ticket's findings.
     #[serde(default)]
     pub fixes: Vec<Fix>,
@@ -78,6 +87,9 @@ pub struct Resource {
     pub note: String,
     /// A tag if `id` is the digest of an image that has one, and otherwise `id`.
     pub name: String,
+    /// The digest of an image that the event identifies by tag or digest; empty if unknown.
+    #[serde(default)]
+    pub image_digest: String,
     /// Console link; empty if there is none.
     pub url: String,
     /// Whether the image is running; `None` if unknown.
@@ -132,6 +144,7 @@ fn resource_path(row: &Row, id: &str, name: &str) -> Option<String> {
         _ if id.is_empty() || row.event.ends_with(".deleted") => None,
         // The tag may since have moved, so a digest is the better link.
         IMAGE_DIGEST => Some(format!("asset?name={}", encode(id))),
+        IMAGE_TAG if id.parse::<Digest>().is_ok() => Some(format!("asset?name={}", encode(id))),
         IMAGE_TAG | ASSET | "source" => Some(format!("asset?name={}", encode(name))),
         "decision" => Some(format!("decisions/{}", encode(id))),
         "waiver" => Some(format!("waivers?text={}", encode(id))),
@@ -151,7 +164,7 @@ impl TopicBuilder<'_> {
         let key = (row.event.clone(), stored.account.clone(), stored.id.clone());
         let note = AssetNote::decode(&stored.note).filter(|_| row.resource_kind == ASSET);
         let details = note.as_ref().map(AssetNote::details);
-        let AssetDetails { name, is_running, mut findings, mut failed_rules, fixes } =
+        let AssetDetails { digest, name, is_running, mut findings, mut failed_rules, fixes } =
             details.or_else(|| self.assets.get(&key).cloned()).unwrap_or_default();
         let name = name.unwrap_or_else(|| stored.id.clone());
         // The console would look for the resource in the reader's own account.
@@ -167,6 +180,7 @@ impl TopicBuilder<'_> {
             id: stored.id.clone(),
             note: note.map_or_else(|| stored.note.clone(), |note| note.text()),
             name,
+            image_digest: digest.map(|digest| digest.to_string()).unwrap_or_default(),
             url: path.map(|path| format!("{}/console/{path}", self.console)).unwrap_or_default(),
             running: is_running,
             findings,
@@ -183,7 +197,14 @@ impl TopicBuilder<'_> {
         let vulnerabilities = row.vulnerabilities.iter().map(|it| vulnerability(it, self.console));
         let mut details: BTreeMap<String, String> = row.details.iter().cloned().collect();
         let fixes = details.remove(FIXES_DETAIL).and_then(|it| serde_json::from_str(&it).ok());
+
+        details.remove(RELEASE_DETAIL);
+        let releases = row.details.iter().filter(|(key, _)| key == RELEASE_DETAIL);
+        let mut releases = releases.map(|(_, name)| name.clone());
+
         let topic = Topic {
+            releases: releases.by_ref().take(TOPIC_RELEASES_MAX).collect(),
+            more_releases: releases.next().is_some(),
             event: row.event.clone(),
             title: String::new(),
             level: row.level.as_str().to_owned(),
@@ -199,6 +220,12 @@ impl TopicBuilder<'_> {
         };
         Topic { title: title(&topic), ..topic }
     }
+}
+
+fn topics(delivery: &Delivery, console: &str, assets: &AssetLookup) -> Vec<Topic> {
+    let console = console.trim_end_matches('/');
+    let builder = TopicBuilder { account: &delivery.account, console, assets };
+    delivery.topics.iter().map(|row| builder.topic(row)).collect()
 }
 
 /// Returns the link to a topic's only vulnerability or resource.
@@ -256,15 +283,21 @@ impl Message {
     /// Builds the message for a delivery. `console` is the console URL, or empty if unknown.
     #[must_use]
     pub fn of(delivery: &Delivery, console: &str) -> Self {
-        Self::with_assets(delivery, console, &AssetLookup::new())
+        Self::with_topics(delivery, console, topics(delivery, console, &AssetLookup::new()))
     }
 
-    /// Like [`Self::of`], with details about the assets.
+    /// Like [`Self::of`], with details about the assets. Chat and email get each fact once.
     #[must_use]
-    pub fn with_assets(delivery: &Delivery, console: &str, assets: &AssetLookup) -> Self {
+    pub fn for_endpoint(delivery: &Delivery, endpoint: &Endpoint, assets: &AssetLookup) -> Self {
+        let mut topics = topics(delivery, &endpoint.console_url, assets);
+        if endpoint.is_chat_or_email() {
+            remove_repeats(&mut topics);
+        }
+        Self::with_topics(delivery, &endpoint.console_url, topics)
+    }
+
+    fn with_topics(delivery: &Delivery, console: &str, topics: Vec<Topic>) -> Self {
         let console = console.trim_end_matches('/');
-        let builder = TopicBuilder { account: &delivery.account, console, assets };
-        let topics: Vec<Topic> = delivery.topics.iter().map(|row| builder.topic(row)).collect();
         let found = delivery.topics.iter().flat_map(|row| &row.vulnerabilities);
         let severity = found.map(|found| found.severity).max().map_or_else(
             || {
@@ -435,6 +468,7 @@ pub(crate) mod tests {
             fixed_in: "1.1".into(),
         };
         let details = AssetDetails {
+            digest: None,
             name: Some("r.example/web:1".into()),
             is_running: Some(true),
             findings: vec![finding; ASSET_FINDINGS_MAX + 2],
@@ -450,7 +484,8 @@ pub(crate) mod tests {
         };
         let key = (topic.event.clone(), "shop".into(), "sha256:00".to_owned());
         let assets = AssetLookup::from([(key, details)]);
-        let message = Message::with_assets(&delivery, "https://k.example", &assets);
+        let console = "https://k.example";
+        let message = Message::with_topics(&delivery, console, topics(&delivery, console, &assets));
         assert_eq!(message.title, "it failed: r.example/web:1");
         assert_eq!(message.url, "https://k.example/console/asset?name=sha256%3A00");
         let text = body(&message);
@@ -504,6 +539,18 @@ pub(crate) mod tests {
         assert_eq!(url(&delivery), "https://k.example/console/decisions/12");
         delivery.account = "admin".into();
         assert!(url(&delivery).contains("/console/notifications/"));
+    }
+
+    #[test]
+    fn only_the_first_releases_are_named() {
+        let mut delivery = delivery();
+        let release = |minor| (RELEASE_DETAIL.to_owned(), format!("shop@1.{minor}"));
+        delivery.topics[0].details.extend((0..=TOPIC_RELEASES_MAX).map(release));
+
+        let text = body(&Message::of(&delivery, ""));
+        let line =
+            "\nSupported releases: shop@1.0, shop@1.1, shop@1.2, shop@1.3, shop@1.4, and more";
+        assert!(text.ends_with(line), "{text}");
     }
 
     #[test]

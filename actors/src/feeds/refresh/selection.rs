@@ -1,4 +1,4 @@
-//! Selects the tagged images whose findings a new generation can change.
+//! Selects the images, tagged or in use, whose findings a new generation can change.
 
 use super::{FindingChange, ImageKey, RefreshImages};
 use crate::checks::corrections;
@@ -16,7 +16,8 @@ use kedge_model::image::Image;
 use kedge_model::tokens::AccountName;
 use kedge_state::build::is_retired;
 use kedge_state::clock::is_future;
-use kedge_state::{account, image, listing};
+use kedge_state::row::StateError;
+use kedge_state::{account, image, listing, usage};
 use kedge_storage::kv::View;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -57,6 +58,18 @@ impl Update {
     fn may_affect(&self, view: &dyn View, image: &Image) -> bool {
         image.result.is_some() && self.changes(view, image).is_none_or(|all| !all.is_empty())
     }
+}
+
+fn tagged_or_in_use(view: &dyn View, images: Vec<Image>) -> Result<Vec<Image>, StateError> {
+    let mut selected = Vec::new();
+    for listed in listing::with_current_tags(view, images)? {
+        let image = listed.image;
+        let is_tagged = !listed.tags.is_empty() || listed.more_tags > 0;
+        if is_tagged || usage::reason(view, &image.account, &image.digest)?.is_some() {
+            selected.push(image);
+        }
+    }
+    Ok(selected)
 }
 
 impl RefreshImages {
@@ -117,14 +130,14 @@ impl RefreshImages {
                     images.retain(|it| {
                         !matches!(is_retired(view, &it.account, &it.digest), Ok(true))
                     });
-                    listing::with_current_tags(view, images).map(|listed| (listed, last))
+                    tagged_or_in_use(view, images).map(|images| (images, last))
                 }))
             };
             let (page, last) = blocking(read).await??;
 
-            for listed in page.into_iter().filter(|it| !it.tags.is_empty() || it.more_tags > 0) {
-                let key = (listed.image.account.clone(), listed.image.digest);
-                if running.has(&self.shared, &listed.image).await {
+            for image in page {
+                let key = (image.account.clone(), image.digest);
+                if running.has(&self.shared, &image).await {
                     selection.running.push(key.clone());
                 }
                 selection.images.push(key);

@@ -4,9 +4,13 @@ use crate::Context;
 use crate::error::AppError;
 use crate::identity::Identity;
 use kedge_actors::estate::finding_list::{FindingQuery, FindingRow, Grouping, RowOrder};
+use kedge_actors::notifications::releases;
+use kedge_actors::usage::supported_releases;
 use kedge_model::event::EventLevel;
 use kedge_model::limits::{TOPIC_VULNERABILITIES_MAX, TRIAGE_NAME_BYTES_MAX};
-use kedge_model::notification::{Endpoint, INTEGRATIONS_LEVEL, Resource, Topic, Vulnerability};
+use kedge_model::notification::{
+    CHANGES_LEVEL, Endpoint, INTEGRATIONS_LEVEL, Resource, Topic, Vulnerability,
+};
 use kedge_model::rejection::{Rejection, RejectionCode};
 use kedge_model::tokens::AccountName;
 use kedge_notify::asset::AssetFinding;
@@ -85,6 +89,18 @@ pub(super) async fn topic(
     if !warnings.is_empty() {
         details.push(("warning".to_owned(), cut(&warnings, WARNING_BYTES_MAX)));
     }
+
+    // An earlier cluster version would keep only the first topic's releases in a digest.
+    if level >= CHANGES_LEVEL {
+        let owner = account.clone();
+        let released = cx
+            .read_blocking(move |handle| handle.read(|view| supported_releases(view, &owner)))
+            .await?;
+        let assets =
+            releases::assets_with(cx.system().estate(), account, &query, &released).await?;
+        details.extend(releases::details(&released, &assets));
+    }
+
     Ok(Some(Topic {
         event: event.to_owned(),
         level: EventLevel::Info,

@@ -82,6 +82,12 @@ impl Endpoint {
         !matches!(self.target, Target::Webhook { .. }) || self.tracks_incidents()
     }
 
+    /// Returns true for chat and email.
+    #[must_use]
+    pub const fn is_chat_or_email(&self) -> bool {
+        self.is_for_people() && !self.tracks_incidents()
+    }
+
     /// Returns true if each message opens an incident or issue that kedge can close.
     #[must_use]
     pub const fn tracks_incidents(&self) -> bool {

@@ -1,6 +1,6 @@
 //! Routes events to the messages of matching endpoints.
 
-use super::{incident, key, pace, query, topic, upgrade};
+use super::{gather, incident, key, pace, query, topic, upgrade};
 use crate::apply::{Result, Work, reject};
 use crate::{alert, evaluation, row};
 use kedge_artifact::digest::Digest;
@@ -161,9 +161,11 @@ pub(crate) fn send_notice(
         let Some(endpoint) = endpoint.filter(|it| query::is_on(&kinds, it)) else { continue };
         let mut state = query::state(&work.txn, account, id)?.unwrap_or_default();
         let later = pace::later(&endpoint.pace, &state, now).filter(|_| !is_urgent);
-        let (group, due) =
-            later.or(upgrade::defer_notice(work, &endpoint, topic)?).unwrap_or(("", now));
-        add(work, (&endpoint, &mut state), (group.to_owned(), due), topic.clone())?;
+        let place = match later.or(upgrade::defer_notice(work, &endpoint, topic)?) {
+            Some((group, due)) => Some((group.to_owned(), due)),
+            None => gather::place_notice(work, &endpoint, &state, topic)?,
+        };
+        add(work, (&endpoint, &mut state), place.unwrap_or((String::new(), now)), topic.clone())?;
         row::put(&mut work.txn, key::state(account, id), &state)?;
     }
     Ok(())
@@ -245,28 +247,36 @@ fn enqueue_message(
     let mut state = state.unwrap_or_default();
     let now = work.at();
     let after_upgrade = upgrade::defer_event(work, endpoint, event)?;
-    let cause = || match (after_upgrade, found) {
-        (Some((group, due)), _) => (group.to_owned(), due),
-        _ if endpoint.pace.rhythm == Rhythm::Event => (String::new(), now),
-        (None, Some(found)) => (found.cause.to_owned(), now.plus_ms(found.gather_ms)),
-        (None, None) => (event.kind.clone(), now.plus_ms(GATHER_MS)),
-    };
+    let cause =
+        |work: &Work<'_, '_>, state: &mut EndpointState| match after_upgrade {
+            Some((group, due)) => (group.to_owned(), due),
+            None if endpoint.pace.rhythm == Rhythm::Event => (String::new(), now),
+            None => gather::place_event(work, endpoint, state, &event.kind, found).unwrap_or_else(
+                || match found {
+                    Some(found) => (found.cause.to_owned(), now.plus_ms(found.gather_ms)),
+                    None => (event.kind.clone(), now.plus_ms(GATHER_MS)),
+                },
+            ),
+        };
+
     match pace::later(&endpoint.pace, &state, now) {
         later if event.kind == OPENED_EVENT && incident::is_tracked(work, endpoint) => {
             // Alerts get their own digest, because its incident closes with them.
             let later = later.map(|(group, due)| (format!("{group}{}", pace::ALERTS_SUFFIX), due));
-            let group = later.unwrap_or_else(cause);
+            let group = later.unwrap_or_else(|| cause(work, &mut state));
             let number = add(work, (endpoint, &mut state), group, topic::of(event, &facts))?;
             incident::add_alert(work, endpoint, number, event)?;
         }
         None => {
-            add(work, (endpoint, &mut state), cause(), topic::of(event, &facts))?;
+            let group = cause(work, &mut state);
+            add(work, (endpoint, &mut state), group, topic::of(event, &facts))?;
         }
         Some((group, due)) => {
             let (urgent, rest): (Vec<VulnerabilityFact>, Vec<VulnerabilityFact>) =
                 facts.into_iter().partition(|fact| fact.is_exploited);
             if !urgent.is_empty() {
-                add(work, (endpoint, &mut state), cause(), topic::of(event, &urgent))?;
+                let group = cause(work, &mut state);
+                add(work, (endpoint, &mut state), group, topic::of(event, &urgent))?;
             }
             if urgent.is_empty() || !rest.is_empty() {
                 let later = (group.to_owned(), due);
@@ -344,7 +354,7 @@ pub(super) fn move_to(
     Ok(row::put(&mut work.txn, key::delivery(&delivery.account, delivery.number), delivery)?)
 }
 
-/// Makes the messages for a cause due now, once all its events have been recorded.
+/// Makes the messages for a cause due, once all its events have been recorded.
 pub(crate) fn release(work: &mut Work<'_, '_>, cause: &str) -> Result<()> {
     // Covers all accounts, because one refresh applies to all of them.
     for state in row::all::<EndpointState>(&work.txn, &key::states())? {
@@ -353,8 +363,8 @@ pub(crate) fn release(work: &mut Work<'_, '_>, cause: &str) -> Result<()> {
             continue;
         };
         if delivery.state == DeliveryState::Open {
-            let now = work.at();
-            move_to(work, &mut delivery, now)?;
+            let due = gather::after_refresh(work, state, &delivery, cause)?;
+            move_to(work, &mut delivery, due)?;
         }
     }
     Ok(())

@@ -3,10 +3,15 @@
 
 use crate::apply::cut;
 use kedge_model::event::EventRecord;
-use kedge_model::limits::{TOPIC_RESOURCES_MAX, TOPIC_VULNERABILITIES_MAX, TOPICS_MAX};
-use kedge_model::notification::{Delivery, Resource, Topic, Vulnerability, VulnerabilityFact};
+use kedge_model::limits::{
+    TOPIC_RELEASES_MAX, TOPIC_RESOURCES_MAX, TOPIC_VULNERABILITIES_MAX, TOPICS_MAX,
+};
+use kedge_model::notification::{
+    Delivery, RELEASE_DETAIL, Resource, Topic, Vulnerability, VulnerabilityFact,
+};
 use kedge_model::source::VERDICT_EVENT;
 use kedge_model::triage::NEW_FINDINGS_EVENT;
+use std::collections::BTreeSet;
 
 /// Size limits for an event's ID, note and details. A message must fit in one row.
 const ID_BYTES_MAX: usize = 160;
@@ -14,7 +19,7 @@ const NOTE_BYTES_MAX: usize = 100;
 const DETAILS_BYTES_MAX: usize = 600;
 
 /// Event type for a changed verdict.
-pub(super) const VERDICT: &str = "user.checks.tag.policy_evaluation.update";
+pub(super) const VERDICT: &str = kedge_model::notification::IMAGE_VERDICT_EVENT;
 
 /// Returns the note that distinguishes an event from others of its type.
 fn note(event: &EventRecord) -> String {
@@ -81,6 +86,15 @@ fn add_vulnerabilities(topic: &mut Topic, found: impl Iterator<Item = Vulnerabil
     known.truncate(TOPIC_VULNERABILITIES_MAX);
 }
 
+/// Merges the supported releases of two topics. One more than is shown indicates that there are others.
+fn add_releases(topic: &mut Topic, details: Vec<(String, String)>) {
+    let is_release = |(key, _): &(String, String)| key == RELEASE_DETAIL;
+    let mut releases: BTreeSet<_> = details.into_iter().filter(is_release).collect();
+
+    releases.extend(topic.details.extract_if(.., |detail| is_release(detail)));
+    topic.details.extend(releases.into_iter().take(TOPIC_RELEASES_MAX + 1));
+}
+
 /// Adds a topic to a message.
 pub(super) fn add(delivery: &mut Delivery, new: Topic) {
     // The message of such a topic names its team or view, which must not get another's findings.
@@ -101,6 +115,7 @@ pub(super) fn add(delivery: &mut Delivery, new: Topic) {
         // The two topics may overlap, so their total is unknown.
         known.details.retain(|(key, _)| key != "findings");
     }
+    add_releases(known, new.details);
     for resource in new.resources {
         let is_known = known
             .resources

@@ -3,16 +3,22 @@
 use crate::alerts::{add_tag, alerts, update};
 use crate::decisions::put_team;
 use crate::incidents::{deliver_one, has_detail, has_rows, send, verdict, world};
-use crate::notifications::{all, put, selector, target};
+use crate::notifications::{all, command, fact, put, selector, target};
 use crate::world::{World, node, user};
+use kedge_artifact::advisory::SeverityRank;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::time::{DAY_MS, MINUTE_MS};
 use kedge_model::alert::{
     Alert, CLOSED_EVENT, Change, Edit, JoinSeries, OPENED_EVENT, PendingAlert, SeriesId, UnusedTag,
 };
-use kedge_model::command::Command;
+use kedge_model::command::{ChangedVulnerabilities, Command, ImageChange, RecordChanges};
 use kedge_model::evaluation::{Action, Evaluation};
-use kedge_model::notification::{Endpoint, Preset, Rhythm, SendResult, Target, Topic};
+use kedge_model::job::{Job, JobKind};
+use kedge_model::limits::{GATHER_MS, GATHER_MS_MAX};
+use kedge_model::notification::{
+    self, Delivery, Endpoint, ImageImpact, Preset, RELEASE_DETAIL, Rhythm, SendResult, Target,
+    Topic,
+};
 use kedge_model::tokens::AccountName;
 use kedge_model::triage::{self, NEW_FINDINGS_EVENT, Notice};
 use kedge_model::usage::{self, UseMark, UseReason};
@@ -237,4 +243,133 @@ fn a_review_is_not_sent_again_to_the_endpoint_of_its_team() {
     world.ok(node(), review.into());
     assert_eq!(messages(&world, "chat").len(), 0);
     assert_eq!(messages(&world, "pager").len(), 1);
+}
+
+/// Returns a cluster with a chat endpoint and a plain webhook, which group their messages by cause.
+fn chat_and_hook(level: u32) -> World {
+    let mut world = world(level, Rhythm::Cause, "none");
+    let plain = Target::Webhook { url: String::new(), user: String::new(), preset: Preset::Plain };
+    let hook = Endpoint { target: plain, ..target("hook", Rhythm::Cause, selector("user.*")) };
+
+    for mut endpoint in [hook, target("chat", Rhythm::Cause, selector("user.*"))] {
+        endpoint.selectors = vec![selector("user.alert.*"), selector("user.checks.*")];
+        world.ok(user("ann", "acme"), put(endpoint));
+    }
+    world
+}
+
+fn chat_messages(world: &World) -> Vec<Delivery> {
+    all(world).into_iter().filter(|it| it.endpoint == "chat").collect()
+}
+
+fn start_refresh(world: &mut World) -> Job {
+    crate::feeds::sync(world, Some("new data"), Vec::new());
+    world.lease_next(JobKind::Refresh, 1).unwrap()
+}
+
+/// Reports a new vulnerability in an image, or else the end of the refresh.
+fn continue_refresh(world: &mut World, job: &Job, image: Option<&str>) {
+    let digest = image.map(|name| Digest::of(name.as_bytes()));
+    let change = digest.map(|digest| ImageChange {
+        account: acme(),
+        digest,
+        added: ChangedVulnerabilities { count: 1, ids: vec!["CVE-2031-1".into()] },
+        updated: ChangedVulnerabilities::default(),
+        removed: ChangedVulnerabilities::default(),
+    });
+    let changes = Box::new(RecordChanges {
+        job: job.id,
+        epoch: job.epoch,
+        changes: change.into_iter().collect(),
+        done: digest.map(|digest| (acme(), digest)),
+    });
+
+    let facts = vec![fact("CVE-2031-1", SeverityRank::Critical, false)];
+    let news = vec![ImageImpact { is_running: false, facts }];
+    world.ok(node(), command(notification::Change::Refreshed { changes, news }));
+}
+
+fn block(world: &mut World, name: &str) {
+    verdict(world, name, Action::Stop);
+    announce(world, 1, false);
+}
+
+/// Sends a team's new findings in a release to the chat endpoint.
+fn notify_team(world: &mut World, team: &str, release: &str) {
+    let topic = Topic {
+        event: NEW_FINDINGS_EVENT.into(),
+        message: team.into(),
+        details: vec![(RELEASE_DETAIL.into(), release.into())],
+        ..all(world)[0].topics[0].clone()
+    };
+    let notice = Box::new(Notice { endpoints: vec!["chat".into()], topic });
+    world.ok(node(), triage::Change::Send { account: acme(), notice }.into());
+}
+
+#[test]
+fn a_feed_update_that_blocks_an_image_is_one_chat_message_in_any_order() {
+    for (level, message_count) in [(23, 4), (24, 1)] {
+        for alert_step in 0..3 {
+            let mut world = chat_and_hook(level);
+            let job = start_refresh(&mut world);
+            for step in 0..3 {
+                if step == alert_step {
+                    block(&mut world, "a");
+                }
+                if step < 2 {
+                    continue_refresh(&mut world, &job, (step == 0).then_some("a"));
+                }
+            }
+            notify_team(&mut world, "shop", "shop@1");
+
+            let chat = chat_messages(&world);
+            assert_eq!(chat.len(), message_count, "version {level}, step {alert_step}");
+            assert_eq!(chat.iter().map(|message| message.topics.len()).sum::<usize>(), 4);
+            assert!(chat.iter().all(|message| message.due_at <= world.now.plus_ms(GATHER_MS)));
+            assert_eq!(messages(&world, "hook").len(), 3);
+        }
+    }
+}
+
+#[test]
+fn an_alert_does_not_wait_for_a_slow_refresh() {
+    let mut world = chat_and_hook(24);
+    let job = start_refresh(&mut world);
+    continue_refresh(&mut world, &job, Some("a"));
+    assert!(chat_messages(&world)[0].due_at > world.now.plus_ms(GATHER_MS_MAX));
+
+    block(&mut world, "a");
+    assert!(chat_messages(&world)[0].due_at <= world.now.plus_ms(GATHER_MS_MAX));
+}
+
+#[test]
+fn a_change_has_the_findings_of_one_team_with_all_their_releases() {
+    let mut world = chat_and_hook(24);
+    block(&mut world, "a");
+    for (team, release) in [("shop", "shop@2"), ("shop", "shop@1"), ("data", "data@1")] {
+        notify_team(&mut world, team, release);
+    }
+
+    let releases = |message: &Delivery| -> Vec<String> {
+        let details = &message.topics.last().unwrap().details;
+        details.iter().map(|(_, release)| release.clone()).collect()
+    };
+    let releases: Vec<_> = chat_messages(&world).iter().map(releases).collect();
+    assert_eq!(releases, [vec!["data@1"], vec!["shop@1", "shop@2"]]);
+}
+
+#[test]
+fn only_people_get_the_new_findings_of_an_untagged_image_in_use() {
+    for (level, is_in_use, message_count) in [(23, true, 0), (24, false, 0), (24, true, 1)] {
+        let mut world = chat_and_hook(level);
+        if is_in_use {
+            start_use(&mut world, "a");
+        }
+        push_fix(&mut world, "a");
+
+        let job = start_refresh(&mut world);
+        continue_refresh(&mut world, &job, Some("a"));
+        assert_eq!(messages(&world, "chat").len(), message_count, "version {level}");
+        assert_eq!(messages(&world, "hook").len(), 0);
+    }
 }

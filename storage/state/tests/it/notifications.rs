@@ -151,7 +151,7 @@ fn refresh(world: &mut World, images: &[String], facts: &[VulnerabilityFact]) {
     }
 }
 
-fn fact(id: &str, severity: SeverityRank, is_exploited: bool) -> VulnerabilityFact {
+pub(crate) fn fact(id: &str, severity: SeverityRank, is_exploited: bool) -> VulnerabilityFact {
     VulnerabilityFact { id: id.into(), severity, is_exploited, has_fix: false }
 }
 

@@ -1,0 +1,137 @@
+//! Removes the topics that only repeat a message's alerts. One change can open an alert, change a verdict
+//! and add a finding, and the alert states all three.
+
+use crate::message::{Resource, Topic};
+use kedge_model::alert::{CLOSED_EVENT, OPENED_EVENT};
+use kedge_model::notification::{IMAGE_VERDICT_EVENT, VULNERABILITIES_EVENT};
+use kedge_model::triage::NEW_FINDINGS_EVENT;
+
+/// Also puts the alerts first, so that they give the message its title.
+pub(crate) fn remove_repeats(topics: &mut Vec<Topic>) {
+    topics.sort_by_key(|topic| ![OPENED_EVENT, CLOSED_EVENT].contains(&topic.event.as_str()));
+
+    let find = |event: &str| topics.iter().find(|topic| topic.event == event).cloned();
+    let opened = find(OPENED_EVENT);
+    let closed = find(CLOSED_EVENT);
+
+    topics.retain(|topic| match topic.event.as_str() {
+        IMAGE_VERDICT_EVENT => !repeats_verdicts(topic, opened.as_ref(), closed.as_ref()),
+        VULNERABILITIES_EVENT | NEW_FINDINGS_EVENT => {
+            !opened.as_ref().is_some_and(|alerts| repeats_findings(topic, alerts))
+        }
+        _ => true,
+    });
+}
+
+/// A tag can name different images, and an image can have several names.
+fn is_same_image(left: &Resource, right: &Resource) -> bool {
+    let are_digests_known = !left.image_digest.is_empty() && !right.image_digest.is_empty();
+    let is_same = if are_digests_known {
+        left.image_digest == right.image_digest
+    } else {
+        left.id == right.id
+    };
+    is_same && left.account == right.account
+}
+
+/// Returns true if each changed verdict has opened or closed an alert. Of long lists, only the counts
+/// can be compared.
+fn repeats_verdicts(verdicts: &Topic, opened: Option<&Topic>, closed: Option<&Topic>) -> bool {
+    let has_alert = |verdict: &Resource| {
+        let alerts = if verdict.note.ends_with("pass") { closed } else { opened };
+        alerts.is_some_and(|alerts| {
+            alerts.more_resources > 0
+                || alerts
+                    .resources
+                    .iter()
+                    .any(|it| it.id == verdict.id || is_same_image(it, verdict))
+        })
+    };
+
+    let alert_count: u32 = opened.iter().chain(&closed).map(|alerts| alerts.count).sum();
+    verdicts.count <= alert_count && verdicts.resources.iter().all(has_alert)
+}
+
+/// Returns true if the alerts name each vulnerability of a topic in each of its assets.
+fn repeats_findings(topic: &Topic, alerts: &Topic) -> bool {
+    let is_named = |asset: &Resource| {
+        let alert = alerts.resources.iter().find(|alert| is_same_image(alert, asset));
+        let names = |id: &String| alert.is_some_and(|it| it.findings.iter().any(|it| it.id == *id));
+        topic.vulnerabilities.iter().all(|vulnerability| names(&vulnerability.id))
+    };
+
+    let is_complete = topic.more_resources == 0 && !topic.more_vulnerabilities;
+    let has_warning = topic.details.contains_key("warning");
+    is_complete
+        && !has_warning
+        && !topic.vulnerabilities.is_empty()
+        && topic.resources.iter().all(is_named)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::asset::AssetFinding;
+    use crate::message::tests::message;
+
+    /// Returns the topics of new data that blocks one image, with the alert last.
+    fn blocked_image() -> Vec<Topic> {
+        let mut findings = Topic { count: 1, more_resources: 0, ..message().topics.remove(0) };
+        findings.vulnerabilities.truncate(1);
+
+        let topic = |event: &str| Topic {
+            event: event.into(),
+            vulnerabilities: Vec::new(),
+            ..findings.clone()
+        };
+        let mut verdict = topic(IMAGE_VERDICT_EVENT);
+        verdict.resources[0].note = "pass -> fail".into();
+
+        let mut alert = topic(OPENED_EVENT);
+        alert.resources[0].findings.push(AssetFinding {
+            id: "CVE-2031-1".into(),
+            severity: "critical".into(),
+            known_exploited: true,
+            package: "openssl".into(),
+            version: "1.0".into(),
+            fixed_in: String::new(),
+        });
+        vec![findings, verdict, alert]
+    }
+
+    fn remaining(change: fn(&mut [Topic])) -> Vec<String> {
+        let mut topics = blocked_image();
+        change(&mut topics);
+        remove_repeats(&mut topics);
+        topics.into_iter().map(|topic| topic.event).collect()
+    }
+
+    #[test]
+    fn an_alert_replaces_its_verdict_and_its_finding() {
+        assert_eq!(remaining(|_| {}), [OPENED_EVENT]);
+    }
+
+    #[test]
+    fn findings_that_the_alert_does_not_name_remain() {
+        let changes: [fn(&mut [Topic]); 3] = [
+            |topics| topics[0].vulnerabilities[0].id = "CVE-2031-2".into(),
+            |topics| topics[0].resources[0].id = "another:1".into(),
+            |topics| topics[0].more_resources = 1,
+        ];
+        for change in changes {
+            assert_eq!(remaining(change), [OPENED_EVENT, VULNERABILITIES_EVENT]);
+        }
+    }
+
+    #[test]
+    fn verdicts_without_an_alert_remain() {
+        let changes: [fn(&mut [Topic]); 3] = [
+            |topics| topics[1].resources[0].note = "fail -> pass".into(),
+            |topics| topics[1].resources[0].id = "another:1".into(),
+            |topics| topics[1].count = 2,
+        ];
+        for change in changes {
+            assert_eq!(remaining(change), [OPENED_EVENT, IMAGE_VERDICT_EVENT]);
+        }
+    }
+}
