@@ -107,12 +107,14 @@ impl Fixture {
         self.settle("/v2/status", |_| reason().unwrap().is_some()).await;
 
         self.add_build("prod/app", &["live"], &[FIXED_DJANGO]).await;
-        let has_both = |page: &Value| {
-            let mut verdicts = column(page, "/verdict");
-            verdicts.sort();
-            verdicts == ["go", "stop"]
+        let has_verdicts = |page: &Value| {
+            let rows = page["rows"].as_array().unwrap();
+            rows.len() == 2 && rows.iter().all(|row| row["verdict"].is_string())
         };
-        self.settle("/kedge/v1/assets", has_both).await;
+        self.settle("/kedge/v1/assets", has_verdicts).await;
+
+        let is_stopped = |page: &Value| column(page, "/id") == [old.as_str()];
+        self.settle("/kedge/v1/assets?verdict=stop", is_stopped).await;
         self.expect_alerts(&[old]).await;
     }
 }
