@@ -24,6 +24,7 @@ mod family;
 mod feeds;
 mod finding_list;
 mod first_sync;
+mod github;
 mod harbor;
 mod images;
 mod imports;

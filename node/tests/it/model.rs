@@ -1,32 +1,50 @@
 //! Applies random changes to a node. After each, every list, report and gate must equal an
 //! assessment from scratch.
 //!
-//! `world` is that assessment. It shares no code with kedge. `changes` updates both the world and
-//! the node, and `answers` compares them. `usage` has the changes and invariants of assets in use.
+//! `world` and `advisories` are that assessment. They share no code with kedge. `changes` updates both
+//! the world and the node, and `answers` compares them. The other modules have the changes and
+//! comparisons of one feature each.
 //!
-//! `KEDGE_MODEL_SEEDS=0..1000` selects the seeds, `KEDGE_MODEL_STEPS` the number of changes for
-//! each, and `KEDGE_MODEL_NODES=3` runs a cluster.
+//! | Variable | Sets |
+//! | --- | --- |
+//! | `KEDGE_MODEL_SEEDS` | The seeds, such as `0..1000` or `3,17` |
+//! | `KEDGE_MODEL_STEPS` | The number of changes for each seed |
+//! | `KEDGE_MODEL_NODES` | The size of the cluster |
+//! | `KEDGE_MODEL_CONCURRENCY` | The number of seeds that run at once. A seed mostly waits for periodic tasks |
+//! | `KEDGE_MODEL_WITHOUT` | Changes and comparisons to omit while reducing a failure, such as `Restart,Tickets` |
 
+mod advisories;
 mod answers;
 mod approval;
+// The baseline of `image check` is compared in `kedgectl`, which has no library.
+#[path = "../../../cli/src/commands/image/baseline.rs"]
+mod baseline;
+mod builds;
 mod changes;
+mod dates;
 mod documents;
+mod identity;
+mod messages;
+mod tickets;
 mod usage;
+mod waivers;
 mod world;
 
+use crate::github::FakeGitHub;
+use answers::Comparison;
 use futures::{StreamExt as _, future::join_all, stream};
 use kedge::config::{ClockOffset, Config};
+use kedge_artifact::time::Timestamp;
 use kedge_rig::random::Random;
 use kedge_rig::wait::free_addresses;
 use kedge_testkit::node::{Client, TestNode};
 use kedge_testkit::registry::FakeRegistry;
 use serde_json::{Value, json};
+use std::fmt::Debug;
 use std::path::PathBuf;
 use tempfile::TempDir;
+use tickets::Ticket;
 use world::World;
-
-/// The number of seeds that run at once.
-const CONCURRENCY: usize = 3;
 
 /// The name and password of the second user.
 const APPROVER: (&str, &str) = ("bob", "x7#Kq9!vTz2m");
@@ -42,6 +60,12 @@ struct Scenario {
     directory: TempDir,
     webhook: String,
     application: String,
+    /// The start of the world's first hour.
+    started: Timestamp,
+    alert_tracker: FakeGitHub,
+    ticket_tracker: FakeGitHub,
+    /// In the order of their issues.
+    tickets: Vec<Ticket>,
     /// The seed and the changes so far, for failure messages.
     log: Vec<String>,
 }
@@ -64,8 +88,6 @@ impl Scenario {
             }
         };
         kedge_testkit::feeds::write(&directory.path().join("mirror"));
-        let tracker = directory.path().join("mirror/security-tracker.debian.org/tracker/data/json");
-        std::fs::write(tracker, documents::debian_tracker().to_string()).unwrap();
 
         let start = |index| TestNode::start_with(move |config| configure(config, index));
         let nodes = join_all((0..node_count).map(start)).await;
@@ -78,7 +100,7 @@ impl Scenario {
             json!({"username": APPROVER.0, "password": APPROVER.1, "role": "read-write"});
         nodes[0].admin.post("/kedge/v1/accounts/admin/users", &approver).await;
 
-        Self {
+        let mut scenario = Self {
             world: World::new(registry.host()),
             random: Random::new(seed),
             nodes,
@@ -88,8 +110,15 @@ impl Scenario {
             directory,
             webhook,
             application: text(&application.json()["application_id"]),
+            started: Timestamp::default(),
+            alert_tracker: FakeGitHub::start().await,
+            ticket_tracker: FakeGitHub::start().await,
+            tickets: Vec::new(),
             log: vec![format!("seed {seed}")],
-        }
+        };
+        scenario.started = scenario.now();
+        scenario.add_trackers().await;
+        scenario
     }
 
     fn node(&self) -> &TestNode {
@@ -135,6 +164,25 @@ fn text(value: &Value) -> String {
     value.as_str().unwrap_or_else(|| panic!("expected a string: {value}")).to_owned()
 }
 
+fn setting(name: &str, default: &str) -> String {
+    std::env::var(name).unwrap_or_else(|_| default.to_owned())
+}
+
+/// Returns false if `KEDGE_MODEL_WITHOUT` names a change or a comparison.
+fn is_enabled(variant: impl Debug) -> bool {
+    let variant = format!("{variant:?}");
+    let name = variant.split('(').next();
+    setting("KEDGE_MODEL_WITHOUT", "").split(',').all(|omitted| Some(omitted) != name)
+}
+
+fn seeds() -> Vec<u64> {
+    let seeds = setting("KEDGE_MODEL_SEEDS", "0..6");
+    match seeds.split_once("..") {
+        Some((first, end)) => (first.parse().unwrap()..end.parse().unwrap()).collect(),
+        None => seeds.split(',').map(|seed| seed.parse().unwrap()).collect(),
+    }
+}
+
 async fn run(seed: u64, node_count: usize, step_count: usize) {
     let mut scenario = Scenario::start(seed, node_count).await;
     scenario.fill().await;
@@ -146,26 +194,28 @@ async fn run(seed: u64, node_count: usize, step_count: usize) {
         // The lists come first, because a gate repairs an outdated verdict.
         scenario.selected = scenario.below(node_count);
         scenario.compare_lists().await;
-        scenario.compare_report().await;
-        scenario.compare_archive_rules().await;
+        scenario.compare_sample().await;
         scenario.compare_gates().await;
     }
+
+    scenario.compare_lists().await;
+    scenario.wait_for(Comparison::Issues).await;
+    scenario.wait_for(Comparison::Tickets).await;
 
     join_all(scenario.nodes.iter_mut().map(TestNode::stop)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_answer_equals_an_assessment_from_scratch() {
-    let setting = |name: &str, default: &str| std::env::var(name).unwrap_or(default.to_owned());
     let node_count = setting("KEDGE_MODEL_NODES", "1").parse().unwrap();
-    let step_count = setting("KEDGE_MODEL_STEPS", "20").parse().unwrap();
-    let seeds = setting("KEDGE_MODEL_SEEDS", "0..6");
-    let (first, end) = seeds.split_once("..").expect("seeds have the form FIRST..END");
+    let step_count = setting("KEDGE_MODEL_STEPS", "16").parse().unwrap();
+    let concurrency = setting("KEDGE_MODEL_CONCURRENCY", "6").parse().unwrap();
 
-    let seeds = stream::iter(first.parse::<u64>().unwrap()..end.parse().unwrap());
-    let runs = seeds.map(|seed| tokio::spawn(run(seed, node_count, step_count)));
-    let results: Vec<_> = runs.buffer_unordered(CONCURRENCY).collect().await;
+    let runs = stream::iter(seeds()).map(|seed| async move {
+        tokio::spawn(run(seed, node_count, step_count)).await.is_err().then_some(seed)
+    });
+    let results: Vec<Option<u64>> = runs.buffer_unordered(concurrency).collect().await;
 
-    let failed = results.iter().filter(|result| result.is_err()).count();
-    assert_eq!(failed, 0, "{failed} of {} seeds failed", results.len());
+    let failed: Vec<u64> = results.iter().flatten().copied().collect();
+    assert!(failed.is_empty(), "of {} seeds, these failed: {failed:?}", results.len());
 }

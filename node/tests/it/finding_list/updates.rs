@@ -6,7 +6,7 @@ use super::refresh::{PACKAGES, SEVERITIES, VERSIONS};
 use kedge_model::tokens::AccountName;
 use kedge_rig::random::Random;
 use kedge_storage::blobs::BlobDigest;
-use kedge_testkit::image::ImageBuilder;
+use kedge_testkit::image::{ImageBuilder, go_program};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::fs;
@@ -15,29 +15,6 @@ use std::process::Command;
 use std::time::Duration;
 
 const SYSTEMS: [&str; 2] = ["linux", "windows"];
-
-/// Returns a library with the build information that the Go linker writes, and no code.
-fn go_program(version: &str, system: &str) -> Vec<u8> {
-    let modules = format!(
-        "path\tapp\ndep\texample.com/lib\tv{version}.0\t\nbuild\tGOARCH=amd64\nbuild\tGOOS={system}\n"
-    );
-    let list = [
-        &b"\x30\x77\xaf\x0c\x92\x74\x08\x02\x41\xe1\xc1\x07\xe6\xd6\x18\xe6"[..],
-        modules.as_bytes(),
-        b"\xf9\x32\x43\x31\x86\x18\x20\x72\x00\x82\x42\x10\x41\x16\xd8\xf2",
-    ];
-
-    let mut program = b"\x7fELF\x02\x01\x01".to_vec();
-    program.resize(1024, 0);
-    program.extend(b"\xff Go buildinf:\x08\x02");
-    program.resize(1056, 0);
-    for string in [b"go1.22.3".to_vec(), list.concat()] {
-        program.push(u8::try_from(string.len()).unwrap());
-        program.extend(string);
-    }
-    program.resize(4096, 0);
-    program
-}
 
 struct Estate {
     fixture: Fixture,

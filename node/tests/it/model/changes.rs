@@ -1,15 +1,12 @@
 //! Random changes. Each updates the world and sends the matching requests.
 
-use super::world::{
-    Advisory, Asset, FIXED_VERSION, Hiding, Name, OS_PACKAGES, PACKAGES, Policy, REPOSITORIES,
-    SOURCE_HOST, SOURCE_REPOSITORY, Scope, TAGS, Waiver,
-};
-use super::{Scenario, documents, text};
+use super::advisories::{Advisory, Database, PYTHON_PACKAGES};
+use super::answers::Comparison;
+use super::world::{Asset, Name, Policy, SOURCE_HOST, SOURCE_REPOSITORY};
+use super::{Scenario, documents, is_enabled, text};
 use kedge_artifact::time::{HOUR_MS, Timestamp};
 use reqwest::Method;
 use serde_json::json;
-use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::time::SystemTime;
 
 #[derive(Debug, Clone, Copy)]
@@ -17,13 +14,20 @@ enum Change {
     AddImage,
     /// Gives an image another tag, in any repository.
     Retag,
+    /// Adds an image index with two platforms, and may release it.
+    AddIndex,
+    ToggleExtendedSupport,
     AddSource,
     UpdateFeed,
+    /// Gives an advisory a further CVE.
     AddAlias,
+    AddSecondRecord,
     EditPolicy,
     AddVex,
     AddException,
     AddDecision,
+    ToggleAnnotation,
+    OpenTicket,
     DeleteWaiver,
     ToggleCorrection,
     Run,
@@ -33,6 +37,10 @@ enum Change {
     SilenceAgent,
     /// Moves a tag to a new image.
     Rebuild,
+    /// Rebuilds an image on the other release of Debian.
+    UpgradeRelease,
+    /// Adds two builds of one line with the same findings.
+    RepeatBuild,
     EndSupport,
     Release,
     PassTime,
@@ -46,7 +54,16 @@ enum Change {
 }
 
 /// A change that is listed twice is twice as likely.
-const CHANGES: [Change; 34] = [
+const CHANGES: [Change; 43] = [
+    Change::AddIndex,
+    Change::AddIndex,
+    Change::ToggleExtendedSupport,
+    Change::AddSecondRecord,
+    Change::ToggleAnnotation,
+    Change::OpenTicket,
+    Change::UpgradeRelease,
+    Change::UpgradeRelease,
+    Change::RepeatBuild,
     Change::AddImage,
     Change::Retag,
     Change::Retag,
@@ -85,15 +102,23 @@ const CHANGES: [Change; 34] = [
 
 impl Scenario {
     pub(super) async fn fill(&mut self) {
-        self.sync_feeds().await;
-        self.change_policy().await;
-
         use Change::{AddImage, AddSource, Release, Retag, Run};
+
+        self.sync_feeds(&self.world.advisories).await;
+        self.change_policy().await;
+        self.prepare_due_dates().await;
+
         for change in [AddImage, AddImage, Retag, AddSource, Run, Release] {
             self.apply(change).await;
         }
-        for change in [Change::ToggleSuperseding, Change::ToggleApproval] {
-            if self.below(3) > 0 {
+        self.wait_for(Comparison::Marks).await;
+
+        // The findings so far become overdue.
+        self.pass_hours(super::dates::TARGET_HOURS + 1).await;
+        self.report_workloads().await;
+
+        for change in [Change::OpenTicket, Change::ToggleSuperseding, Change::ToggleApproval] {
+            if self.random.coin() {
                 self.apply(change).await;
             }
         }
@@ -102,23 +127,22 @@ impl Scenario {
 
     pub(super) async fn change(&mut self) {
         let change = self.pick(&CHANGES).unwrap();
-        self.apply(change).await;
+        if is_enabled(change) {
+            self.apply(change).await;
+        }
     }
 
     async fn apply(&mut self, change: Change) {
         self.log.push(format!("{change:?}"));
         match change {
-            Change::AddImage => {
-                let image = self.add_image();
-                self.tag(image).await;
-            }
-            Change::AddNewerBuild => {
-                let repository = self.pick(&REPOSITORIES).unwrap();
-                for tag in ["1.1", "1.2"] {
-                    let image = self.add_image();
-                    self.tag_as(image, Name { repository, tag }).await;
-                }
-            }
+            Change::AddImage => self.add_image().await,
+            Change::AddIndex => self.add_index().await,
+            Change::AddNewerBuild => self.add_newer_build().await,
+            Change::Rebuild => self.rebuild().await,
+            Change::UpgradeRelease => self.upgrade_release().await,
+            Change::RepeatBuild => self.repeat_build().await,
+            Change::Retag => self.retag().await,
+            Change::ToggleExtendedSupport => self.toggle_extended_support().await,
             Change::ToggleSuperseding => {
                 self.world.supersedes ^= true;
                 let settings = json!({"supersede": self.world.supersedes});
@@ -128,24 +152,23 @@ impl Scenario {
             Change::TogglePin => self.toggle_pin().await,
             Change::ToggleApproval => self.toggle_approval().await,
             Change::Review => self.review().await,
-            Change::Retag => {
-                let image = self.below(self.world.images.len());
-                self.tag(image).await;
-            }
             Change::AddSource => self.add_source().await,
-            Change::UpdateFeed => {
-                let is_withdrawal = self.below(3) == 0;
-                self.update_feed(|it| match is_withdrawal {
-                    true => it.is_withdrawn = !it.is_withdrawn,
-                    false => it.is_high = !it.is_high,
-                })
-                .await;
+            Change::UpdateFeed => self.reassess_advisory().await,
+            Change::AddAlias => {
+                let advisory = self.pick_python_advisory();
+                let cve_count = (advisory.cve_count + 1).min(2);
+                self.update_feed(Advisory { cve_count, ..advisory }).await;
             }
-            Change::AddAlias => self.update_feed(|it| it.has_cve = true).await,
+            Change::AddSecondRecord => {
+                let advisory = self.pick_python_advisory();
+                self.update_feed(Advisory { has_second_record: true, ..advisory }).await;
+            }
             Change::EditPolicy => self.change_policy().await,
             Change::AddVex => self.add_vex().await,
             Change::AddException => self.add_exception().await,
             Change::AddDecision => self.add_decision().await,
+            Change::ToggleAnnotation => self.toggle_annotation().await,
+            Change::OpenTicket => self.open_ticket().await,
             Change::DeleteWaiver => self.delete_waiver().await,
             Change::ToggleCorrection => self.toggle_correction().await,
             Change::Run => self.deploy().await,
@@ -154,32 +177,33 @@ impl Scenario {
                 self.report_workloads().await;
             }
             Change::Declare => self.declare().await,
-            Change::Release => self.release().await,
-            Change::EndSupport => self.end_support().await,
-            Change::Rebuild => {
+            Change::Release => {
                 let (name, _) = self.pick_tag();
-                let image = self.add_image();
-                self.tag_as(image, name).await;
+                self.release(name).await;
             }
+            Change::EndSupport => self.end_support().await,
             Change::PassTime => {
-                self.pass_hour();
+                self.pass_hours(1).await;
                 self.report_workloads().await;
             }
             Change::SilenceAgent => {
-                self.pass_hour();
+                self.pass_hours(1).await;
                 self.world.running = None;
             }
             Change::Restart => self.nodes[self.selected].restart().await,
         }
+        self.observe_tickets();
     }
 
     pub(super) fn note(&mut self, detail: String) {
         self.log.last_mut().unwrap().push_str(&format!(" {detail}"));
     }
 
-    fn pass_hour(&mut self) {
-        self.world.hour += 1;
-        self.clock.add_ms(HOUR_MS);
+    async fn pass_hours(&mut self, count: i64) {
+        self.record_first_seen().await;
+
+        self.world.hour += count;
+        self.clock.add_ms(count * HOUR_MS);
     }
 
     pub(super) fn now(&self) -> Timestamp {
@@ -188,11 +212,11 @@ impl Scenario {
     }
 
     /// Returns a time half an hour before the world reaches `hour`.
-    fn expiry(&self, hour: i64) -> Timestamp {
+    pub(super) fn expiry(&self, hour: i64) -> Timestamp {
         self.now().plus_ms((hour - self.world.hour) * HOUR_MS - HOUR_MS / 2)
     }
 
-    fn pick_hour(&mut self) -> i64 {
+    pub(super) fn pick_hour(&mut self) -> i64 {
         self.world.hour + 1 + self.below(2) as i64
     }
 
@@ -201,60 +225,17 @@ impl Scenario {
         self.pick(&tags).unwrap()
     }
 
-    fn pick_packages(&mut self) -> Vec<&'static str> {
-        let packages = [self.pick(&PACKAGES).unwrap(), self.pick(&PACKAGES).unwrap()];
-        BTreeSet::from(packages).into_iter().collect()
+    pub(super) fn pick_advisory(&mut self) -> Advisory {
+        self.pick(&self.world.advisories.clone()).unwrap()
     }
 
-    /// The CVE ID may not be an alias yet.
-    fn pick_id(&mut self) -> (Advisory, String) {
-        let advisory = self.pick(&self.world.advisories.clone()).unwrap();
-        (advisory, if self.random.coin() { advisory.id() } else { advisory.cve() })
-    }
-
-    fn add_image(&mut self) -> usize {
-        let mut packages = self.pick_packages();
-        packages.extend(OS_PACKAGES.get(self.below(OS_PACKAGES.len() + 1)));
-
-        let index = self.world.images.len();
-        let image = Some(Arc::new(documents::image(&packages, index)));
-        self.note(format!("{packages:?}"));
-
-        self.world.images.push(Asset {
-            id: String::new(),
-            packages,
-            image,
-            names: BTreeSet::new(),
-            added_hour: self.world.hour,
-        });
-        index
-    }
-
-    async fn tag(&mut self, index: usize) {
-        let repository = self.pick(&REPOSITORIES).unwrap();
-        let tag = self.pick(&TAGS).unwrap();
-        self.tag_as(index, Name { repository, tag }).await;
-    }
-
-    async fn tag_as(&mut self, index: usize, name: Name) {
-        let repository = name.repository;
-        self.note(format!("image {index} as {repository}:{}", name.tag));
-
-        let image = self.world.images[index].image.as_ref().unwrap();
-        let reference = self.registry.push(repository, name.tag, image);
-        let added = self.node().analyze(&reference).await;
-
-        self.world.images[index].id = text(&added["image_digest"]);
-        self.world.images[index].names.insert(name);
-        self.world.tags.insert(name, index);
-
-        let history = self.world.histories.entry(name).or_default();
-        history.retain(|image| *image != index);
-        history.insert(0, index);
+    pub(super) fn pick_python_advisory(&mut self) -> Advisory {
+        let number = self.below(PYTHON_PACKAGES.len());
+        self.world.advisories[number]
     }
 
     async fn add_source(&mut self) {
-        let packages = self.pick_packages();
+        let packages = self.pick_python_packages();
         self.note(format!("{packages:?}"));
 
         let request = json!({"host": SOURCE_HOST, "repository_name": SOURCE_REPOSITORY,
@@ -264,35 +245,39 @@ impl Scenario {
 
         let id = text(&added.json()["uuid"]);
         let added_hour = self.world.hour;
-        self.world.sources.push(Asset {
-            id,
-            packages,
-            image: None,
-            names: BTreeSet::new(),
-            added_hour,
-        });
+        self.world.sources.push(Asset { id, packages, added_hour, ..Asset::default() });
     }
 
-    async fn update_feed(&mut self, update: impl FnOnce(&mut Advisory)) {
-        let index = self.below(PACKAGES.len());
-        update(&mut self.world.advisories[index]);
-        self.note(format!("{:?}", self.world.advisories[index]));
-        self.sync_feeds().await;
+    async fn reassess_advisory(&mut self) {
+        let mut advisory = self.pick_advisory();
+        if advisory.database == Database::GitHub && self.random.coin() {
+            advisory.is_withdrawn ^= true;
+        } else {
+            advisory.is_high ^= true;
+        }
+        self.update_feed(advisory).await;
     }
 
-    async fn sync_feeds(&self) {
-        let directory = self.mirror().join("osv-vulnerabilities.storage.googleapis.com/PyPI");
-        for advisory in &self.world.advisories {
-            let record = documents::osv_record(advisory, self.log.len());
-            let path = directory.join(format!("{}.json", advisory.id()));
-            std::fs::write(path, record.to_string()).unwrap();
+    async fn update_feed(&mut self, advisory: Advisory) {
+        self.note(format!("{advisory:?}"));
+        self.world.advisories[advisory.number] = advisory;
+        self.sync_feeds(&[advisory]).await;
+    }
+
+    async fn sync_feeds(&self, changed: &[Advisory]) {
+        for advisory in changed {
+            for (path, record) in documents::records(advisory, self.log.len()) {
+                let path = self.mirror().join(path);
+                std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+                std::fs::write(path, record.to_string()).unwrap();
+            }
         }
         self.node().sync_feeds().await;
     }
 
     /// Edits one of two policies and activates it.
     async fn change_policy(&mut self) {
-        let allowlist_item = (self.pick_id().0.id(), self.pick_hour());
+        let allowlist_item = (self.pick_advisory().id(), self.pick_hour());
         let denylisted = self.pick(&self.world.images.clone()).map(|image| image.id);
         self.world.policy = Policy {
             has_lenient_tag: self.random.coin(),
@@ -311,99 +296,5 @@ impl Scenario {
         }
         let record = json!({"policy_id": id, "active": true, "policy": document});
         self.send(Method::PUT, &format!("{path}?active=true"), Some(&record)).await;
-    }
-
-    async fn add_vex(&mut self) {
-        let (advisory, vulnerability) = self.pick_id();
-        let name = format!("triage-{}", self.log.len());
-        let document = documents::vex(&name, &vulnerability, advisory.package);
-        self.post(&format!("/kedge/v1/vex?name={name}"), &document).await;
-
-        let path = format!("/kedge/v1/vex/{name}");
-        let waiver = Waiver { vulnerability, scope: Scope::Account, expires: None, path };
-        self.request(format!("vex:{name}"), Hiding::Waiver(waiver));
-    }
-
-    async fn add_exception(&mut self) {
-        let (_, vulnerability) = self.pick_id();
-        let (name, image) = self.pick_tag();
-        let mut subject = json!({"vulnerability": vulnerability});
-        let scope = match self.below(4) {
-            0 => Scope::Account,
-            1 => {
-                subject["image"] = json!(self.world.images[image].id);
-                Scope::Asset(self.world.images[image].id.clone())
-            }
-            _ => {
-                subject["repository"] =
-                    json!(format!("{}/{}", self.world.registry, name.repository));
-                Scope::Repository(name.repository)
-            }
-        };
-
-        let expires = Some(self.pick_hour()).filter(|_| self.random.coin());
-        let request = json!({"subject": subject, "reason": "not reachable",
-            "expires_at": expires.map(|hour| self.expiry(hour))});
-        if self.world.requires_approval {
-            let refused = self.admin().post("/kedge/v1/exceptions", &request).await;
-            return assert!(refused.status.is_client_error(), "{:#?}", self.log);
-        }
-        let added = self.post("/kedge/v1/exceptions", &request).await;
-
-        let path = format!("/kedge/v1/exceptions/{}", text(&added["id"]));
-        self.request(path.clone(), Hiding::Waiver(Waiver { vulnerability, scope, expires, path }));
-    }
-
-    async fn add_decision(&mut self) {
-        let (name, image) = self.pick_tag();
-        let asset = self.world.images[image].clone();
-        let Some(advisory) = self.pick(&self.world.open(&asset, name.repository)) else { return };
-
-        let (word, scope) = match self.random.coin() {
-            true => ("asset", Scope::Asset(asset.id.clone())),
-            false => ("repository", Scope::Repository(name.repository)),
-        };
-        let vulnerability = advisory.id();
-        let filter = format!(
-            "asset={}&repository={}&vulnerability={vulnerability}",
-            asset.id, name.repository
-        );
-
-        let expires = Some(self.pick_hour()).filter(|_| self.random.coin());
-        let request = json!({"selection": {"filter": filter}, "action": "accept", "scope": word,
-            "reason": "not reachable", "expires_at": expires.map(|hour| self.expiry(hour))});
-        let added = self.post("/kedge/v1/decisions", &request).await;
-
-        let path = format!("/kedge/v1/decisions/{}", added["id"]);
-        let waiver = Waiver { vulnerability, scope, expires, path };
-        self.request(format!("decision:{}", added["id"]), Hiding::Waiver(waiver));
-    }
-
-    async fn delete_waiver(&mut self) {
-        let mut active = self.world.waivers.clone();
-        active.retain(|waiver| waiver.expires.is_none_or(|hour| self.world.hour < hour));
-        let Some(Waiver { path, .. }) = self.pick(&active) else { return };
-
-        self.delete(&path).await;
-        self.world.waivers.retain(|waiver| waiver.path != path);
-        self.note(path);
-    }
-
-    async fn toggle_correction(&mut self) {
-        if let Some((_, path)) = self.world.corrections.pop() {
-            return self.delete(&path).await;
-        }
-
-        let package = self.pick(&PACKAGES).unwrap();
-        self.note(package.to_owned());
-
-        let request = json!({"type": "package",
-            "match": {"type": "python",
-                "field_matches": [{"field_name": "package", "field_value": package}]},
-            "replace": [{"field_name": "version", "field_value": FIXED_VERSION}]});
-        let added = self.post("/v2/corrections", &request).await;
-        let id = text(&added["uuid"]);
-        let path = format!("/v2/corrections/{id}");
-        self.request(format!("correction:{id}"), Hiding::Correction(package, path));
     }
 }

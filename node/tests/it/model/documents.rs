@@ -1,25 +1,74 @@
 //! Writes the parts of the world in the formats that kedge reads.
 
-use super::world::{
-    Advisory, FIXED_VERSION, LENIENT_TAG, OS_CVE, OS_PACKAGES, Policy, VULNERABLE_VERSION,
-};
+use super::advisories::{Advisory, Database, Package};
+use super::world::{FIXED_VERSION, LENIENT_TAG, Policy, VULNERABLE_VERSION};
 use kedge_artifact::time::Timestamp;
-use kedge_testkit::image::{Image, ImageBuilder, dpkg_status};
+use kedge_testkit::image::{Image, ImageBuilder, dpkg_status, go_program};
 use serde_json::{Value, json};
 
-/// Makes a record differ from its previous `revision`.
-pub(super) fn osv_record(advisory: &Advisory, revision: usize) -> Value {
+/// Returns the files of an advisory, with their paths in a mirror. `revision` makes a record differ
+/// from its previous version.
+pub(super) fn records(advisory: &Advisory, revision: usize) -> Vec<(String, Value)> {
+    let id = advisory.id();
+    let osv = |ecosystem: &str, fixed: &str| osv_record(advisory, revision, ecosystem, fixed);
+
+    match advisory.database {
+        Database::GitHub => {
+            let path =
+                |id: &str| format!("osv-vulnerabilities.storage.googleapis.com/PyPI/{id}.json");
+            let first = osv("PyPI", FIXED_VERSION);
+
+            let mut second = first.clone();
+            second["id"] = json!(advisory.second_id());
+            second["aliases"].as_array_mut().unwrap().push(json!(id));
+            let second = advisory.has_second_record.then(|| (path(&advisory.second_id()), second));
+
+            std::iter::once((path(&id), first)).chain(second).collect()
+        }
+        Database::Go => {
+            let mut record = osv("Go", "2.0.0");
+            let import = json!({"path": Package::GoLibrary.name(), "goos": ["linux"]});
+            record["affected"][0]["ranges"][0]["type"] = json!("SEMVER");
+            record["affected"][0]["ecosystem_specific"] = json!({"imports": [import]});
+            vec![(format!("vuln.go.dev/ID/{id}.json"), record)]
+        }
+        Database::Debian => {
+            let urgency = if advisory.is_high { "high" } else { "low" };
+            let open = |release: &str| json!({"status": "open", "urgency": urgency, "repositories": {release: "1.0-1"}});
+            let releases = json!({"bookworm": open("bookworm"), "trixie": open("trixie")});
+            let tracker = json!({"openssl": {id: {"releases": releases}}});
+            vec![("security-tracker.debian.org/tracker/data/json".to_owned(), tracker)]
+        }
+        Database::Ubuntu => {
+            let priority = if advisory.is_high { "high" } else { "low" };
+            let mut record = osv("Ubuntu:Pro:24.04:LTS", "1.0-1+esm1");
+            record["id"] = json!(format!("UBUNTU-{id}"));
+            record["upstream"] = record["aliases"].take();
+            record["severity"] = json!([{"type": "Ubuntu", "score": priority}]);
+            vec![(format!("security-metadata.canonical.com/osv/cve/2030/UBUNTU-{id}.json"), record)]
+        }
+        Database::AlmaLinux => {
+            let rating = if advisory.is_high { "Important" } else { "Low" };
+            let mut record = osv("AlmaLinux:9", "2.0-1.el9");
+            record["related"] = record["aliases"].take();
+            record["summary"] = json!(format!("{rating}: curl security update"));
+            let path = "github.com/AlmaLinux/osv-database/advisories/almalinux9/ALSA-2030_1.json";
+            vec![(path.to_owned(), record)]
+        }
+    }
+}
+
+fn osv_record(advisory: &Advisory, revision: usize, ecosystem: &str, fixed: &str) -> Value {
     let modified = Timestamp(1_900_000_000_000).plus_ms(revision as i64 * 1_000);
+    let package = advisory.packages[0].name();
     let mut record = json!({
-        "schema_version": "1.6.0", "id": advisory.id(),
-        "aliases": advisory.has_cve.then(|| advisory.cve()).as_slice(),
+        "schema_version": "1.6.0", "id": advisory.id(), "aliases": advisory.cves(),
         "modified": modified, "published": "2020-01-01T00:00:00Z",
-        "summary": format!("an issue in {}", advisory.package),
+        "summary": format!("an issue in {package}"),
         "database_specific": {"severity": if advisory.is_high { "HIGH" } else { "LOW" }},
         "affected": [{
-            "package": {"ecosystem": "PyPI", "name": advisory.package},
-            "ranges": [{"type": "ECOSYSTEM",
-                "events": [{"introduced": "0"}, {"fixed": FIXED_VERSION}]}]
+            "package": {"ecosystem": ecosystem, "name": package},
+            "ranges": [{"type": "ECOSYSTEM", "events": [{"introduced": "0"}, {"fixed": fixed}]}]
         }]
     });
     if advisory.is_withdrawn {
@@ -28,43 +77,61 @@ pub(super) fn osv_record(advisory: &Advisory, revision: usize) -> Value {
     record
 }
 
-pub(super) fn debian_tracker() -> Value {
-    let open = |release: &str| json!({"status": "open", "urgency": "low", "repositories": {release: "3.0.9-1"}});
-    json!({"openssl": {OS_CVE: {"releases": {"bookworm": open("bookworm"), "trixie": open("trixie")}}}})
+pub(super) fn image(packages: &[Package], architecture: &'static str, serial: usize) -> Image {
+    let files: Vec<_> = packages.iter().flat_map(|package| files(*package)).collect();
+    let layer: Vec<_> = files.iter().map(|(path, bytes)| (&**path, &**bytes)).collect();
+
+    let builder = ImageBuilder::new().architecture(architecture);
+    builder.label("serial", &serial.to_string()).layer(&layer).build()
 }
 
-pub(super) fn image(packages: &[&str], serial: usize) -> Image {
-    let mut builder = ImageBuilder::new().label("serial", &serial.to_string());
-    for name in packages {
-        if let Some(position) = OS_PACKAGES.iter().position(|it| it == name) {
-            let release = format!("ID=debian\nVERSION_ID={}\n", 12 + position);
-            let status = dpkg_status(&[(name, "3.0.9-1", "openssl")]);
-            builder = builder.layer(&[
-                ("etc/os-release", release.as_bytes()),
-                ("var/lib/dpkg/status", status.as_bytes()),
-            ]);
-            continue;
+/// Returns the paths and contents that install a package.
+fn files(package: Package) -> Vec<(String, Vec<u8>)> {
+    let name = package.name();
+    let file = |path: &str, text: &str| (path.to_owned(), text.as_bytes().to_vec());
+    let deb = |release: &str, source: &str| {
+        let status = dpkg_status(&[(name, "1.0-1", source)]);
+        vec![file("etc/os-release", release), file("var/lib/dpkg/status", &status)]
+    };
+
+    match package {
+        Package::Alpha | Package::Beta | Package::Gamma => {
+            let path = format!("app/site-packages/{name}-{VULNERABLE_VERSION}.dist-info/METADATA");
+            let metadata =
+                format!("Metadata-Version: 2.1\nName: {name}\nVersion: {VULNERABLE_VERSION}\n");
+            vec![file(&path, &metadata)]
         }
-
-        let path = format!("app/site-packages/{name}-{VULNERABLE_VERSION}.dist-info/METADATA");
-        let metadata =
-            format!("Metadata-Version: 2.1\nName: {name}\nVersion: {VULNERABLE_VERSION}\n");
-        builder = builder.layer(&[(&path, metadata.as_bytes())]);
+        Package::GoLibrary => {
+            vec![("app/libapp.so".to_owned(), go_program(VULNERABLE_VERSION, "linux"))]
+        }
+        Package::WindowsGoLibrary => {
+            vec![("app/libapp.so".to_owned(), go_program(VULNERABLE_VERSION, "windows"))]
+        }
+        Package::Libssl3 => deb("ID=debian\nVERSION_ID=12\n", "openssl"),
+        Package::Libssl3t64 => deb("ID=debian\nVERSION_ID=13\n", "openssl"),
+        Package::Zlib => deb("ID=ubuntu\nVERSION_ID=24.04\n", ""),
+        Package::Curl => {
+            let row =
+                "curl\t1.0-1.el9\t1\t1\tAlmaLinux\t(none)\t1\tx86_64\t0\tcurl-1.0-1.el9.src.rpm\n";
+            vec![
+                file("etc/os-release", "ID=almalinux\nVERSION_ID=9.7\n"),
+                file("var/lib/rpmmanifest/container-manifest-2", row),
+            ]
+        }
     }
-    builder.build()
 }
 
-pub(super) fn purl(package: &str) -> String {
-    format!("pkg:pypi/{package}@{VULNERABLE_VERSION}")
+fn purl(package: Package) -> String {
+    format!("pkg:pypi/{}@{VULNERABLE_VERSION}", package.name())
 }
 
-pub(super) fn sbom(packages: &[&str]) -> Value {
-    let component = |name: &&str| json!({"type": "library", "name": name, "version": VULNERABLE_VERSION, "purl": purl(name)});
+pub(super) fn sbom(packages: &[Package]) -> Value {
+    let component = |package: &Package| json!({"type": "library", "name": package.name(), "version": VULNERABLE_VERSION, "purl": purl(*package)});
     let components: Vec<Value> = packages.iter().map(component).collect();
     json!({"bomFormat": "CycloneDX", "specVersion": "1.6", "components": components})
 }
 
-pub(super) fn vex(name: &str, vulnerability: &str, package: &str) -> Value {
+pub(super) fn vex(name: &str, vulnerability: &str, package: Package) -> Value {
     let statement = json!({"vulnerability": {"name": vulnerability},
         "products": [{"@id": purl(package)}],
         "status": "not_affected", "justification": "vulnerable_code_not_present"});
@@ -110,6 +177,17 @@ pub(super) fn policy(id: &str, policy: &Policy, expiry: impl Fn(i64) -> Timestam
         "allowlists": [{"id": "list", "name": "list", "version": "2", "items": item.as_slice()}],
         "allowlisted_images": [], "denylisted_images": denylisted.as_slice()
     })
+}
+
+/// Stops overdue findings, under every name.
+pub(super) fn overdue_policy(id: &str) -> Value {
+    let mut document = policy(id, &Policy::default(), Timestamp);
+    document["rule_sets"][0]["rules"][0]["params"] = json!([
+        {"name": "package_type", "value": "all"},
+        {"name": "vendor_only", "value": "false"},
+        {"name": "overdue", "value": "true"}
+    ]);
+    document
 }
 
 /// A reference and a digest.

@@ -1,7 +1,7 @@
 //! The changes that start and end the use of an asset, and the invariants that protect such assets.
 
 use super::answers::rows;
-use super::world::{Asset, Name, OS_CVE, Release};
+use super::world::{Asset, Name, Release};
 use super::{Scenario, documents, text};
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -10,7 +10,9 @@ impl Scenario {
     /// Picks an image under a name that it has had. If the tag has moved, deploying it is a rollback.
     fn pick_build(&mut self) -> (Name, usize) {
         let (name, _) = self.pick_tag();
-        (name, self.pick(&self.world.histories[&name].clone()).unwrap())
+        let mut history = self.world.histories[&name].clone();
+        history.retain(|image| !self.world.images[*image].is_arm);
+        (name, self.pick(&history).unwrap())
     }
 
     pub(super) async fn deploy(&mut self) {
@@ -18,7 +20,7 @@ impl Scenario {
         self.note(format!("image {image} as {name:?}"));
 
         self.world.running = Some((name, image));
-        self.world.deployed = Some(image);
+        self.world.deployed = Some((name, image));
         self.report_workloads().await;
     }
 
@@ -46,15 +48,15 @@ impl Scenario {
         self.note(format!("image {image}"));
 
         let path = format!("/kedge/v1/images/{}/pin", self.world.images[image].id);
-        if self.world.pinned.remove(&image) {
+        if self.world.pinned.remove(&image).is_some() {
             return self.delete(&path).await;
         }
-        self.world.pinned.insert(image);
+        self.world.pinned.insert(image, self.world.current_names(image));
         self.send(Method::PUT, &path, Some(&json!({}))).await;
     }
 
-    pub(super) async fn release(&mut self) {
-        let (name, image) = self.pick_tag();
+    pub(super) async fn release(&mut self, name: Name) {
+        let image = self.world.tags[&name];
         let source = self.world.sources.len() - 1;
         let version = self.log.len().to_string();
         self.note(format!("{version}: image {image} as {name:?}"));
@@ -82,18 +84,13 @@ impl Scenario {
     /// Returns the findings that are listed as fixed, although a current asset of their repository has them.
     pub(super) async fn false_fixes(&self) -> Vec<String> {
         let world = &self.world;
-        let images =
-            (0..world.images.len()).filter(|it| world.is_current(*it)).map(|it| &world.images[it]);
+        let images = world.current_images().into_iter().map(|it| &world.images[it]);
         let sources = (0..world.sources.len()).filter(|it| world.is_current_source(*it));
         let current: Vec<&Asset> = images.chain(sources.map(|it| &world.sources[it])).collect();
 
-        let has_finding = |asset: &Asset, id: &Value| match world
-            .advisories
-            .iter()
-            .find(|it| *id == it.displayed_id())
-        {
-            Some(advisory) => asset.packages.contains(&advisory.package),
-            None => id == OS_CVE && asset.os_finding().is_some(),
+        let has_finding = |asset: &Asset, id: &Value| {
+            let mut advisories = world.advisories.iter().filter(|it| *id == it.displayed_id());
+            advisories.any(|it| it.packages.iter().any(|package| asset.packages.contains(package)))
         };
         let is_false = |row: &&Value| {
             let fixed =
@@ -104,8 +101,9 @@ impl Scenario {
         };
 
         let page = self.get("/kedge/v1/findings?group=finding&state=fixed&limit=500").await;
-        let describe =
-            |row: &Value| format!("{} in {}", row["vulnerability"]["id"], row["asset"]["name"]);
+        let describe = |row: &Value| {
+            format!("{} is fixed in {}", row["vulnerability"]["id"], row["asset"]["name"])
+        };
         rows(&page, "rows").iter().filter(is_false).map(describe).collect()
     }
 

@@ -1,13 +1,10 @@
 //! The expected state of an account, and the findings and verdicts that follow from it.
 
+use super::advisories::{Advisory, Database, Finding, Package, advisories};
 use kedge_testkit::image::Image;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-pub(super) const PACKAGES: [&str; 3] = ["alpha", "beta", "gamma"];
-/// One library under its names in Debian 12 and 13. It has the finding [`OS_CVE`], which fails no gate.
-pub(super) const OS_PACKAGES: [&str; 2] = ["libssl3", "libssl3t64"];
-pub(super) const OS_CVE: &str = "CVE-2030-8000";
 pub(super) const VULNERABLE_VERSION: &str = "1.0";
 pub(super) const FIXED_VERSION: &str = "2.0";
 
@@ -45,53 +42,38 @@ pub(super) struct Name {
     pub(super) tag: &'static str,
 }
 
-/// Each package has one advisory.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Advisory {
-    pub(super) package: &'static str,
-    pub(super) number: usize,
-    pub(super) is_high: bool,
-    pub(super) is_withdrawn: bool,
-    pub(super) has_cve: bool,
-}
-
-impl Advisory {
-    pub(super) fn id(&self) -> String {
-        format!("GHSA-2222-3333-444{}", self.number + 2)
-    }
-
-    pub(super) fn cve(&self) -> String {
-        format!("CVE-2030-700{}", self.number)
-    }
-
-    pub(super) fn displayed_id(&self) -> String {
-        if self.has_cve { self.cve() } else { self.id() }
-    }
-
-    fn is_called(&self, id: &str) -> bool {
-        id == self.id() || id == self.displayed_id()
-    }
-}
-
 /// An image or a source.
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub(super) struct Asset {
     pub(super) id: String,
-    pub(super) packages: Vec<&'static str>,
+    pub(super) packages: Vec<Package>,
     /// `None` for a source.
     pub(super) image: Option<Arc<Image>>,
     /// Every name that the image has had.
     pub(super) names: BTreeSet<Name>,
+    pub(super) admitted_names: BTreeSet<Name>,
     pub(super) added_hour: i64,
+    /// The other image of its index, which always has the same tags.
+    pub(super) other_platform: Option<usize>,
+    pub(super) is_arm: bool,
+    pub(super) has_extended_support: bool,
+    /// The package that an annotation declares not affected.
+    pub(super) annotated: Option<Package>,
+    pub(super) was_annotated: bool,
 }
 
 impl Asset {
-    pub(super) fn os_finding(&self) -> Option<String> {
-        OS_PACKAGES.iter().any(|name| self.packages.contains(name)).then(|| OS_CVE.to_owned())
+    /// By default, rules and searches omit a finding that the vendor will not fix.
+    pub(super) fn can_fix(&self, advisory: &Advisory) -> bool {
+        advisory.database != Database::Ubuntu || self.has_extended_support
+    }
+
+    pub(super) fn was_in(&self, repository: &str) -> bool {
+        self.names.iter().any(|name| name.repository == repository)
     }
 
     pub(super) fn shares_repository(&self, other: &Self) -> bool {
-        let is_shared = |name: &Name| other.names.iter().any(|it| it.repository == name.repository);
+        let is_shared = |name: &Name| other.was_in(name.repository);
         self.names.iter().any(is_shared) || self.image.is_none() && other.image.is_none()
     }
 }
@@ -117,6 +99,8 @@ pub(super) enum Scope {
 #[derive(Debug, Clone)]
 pub(super) struct Waiver {
     pub(super) vulnerability: String,
+    /// `None` for all packages.
+    pub(super) package: Option<Package>,
     pub(super) scope: Scope,
     /// The first hour in which it no longer applies.
     pub(super) expires: Option<i64>,
@@ -129,7 +113,7 @@ pub(super) struct Waiver {
 pub(super) enum Hiding {
     Waiver(Waiver),
     /// An entry of [`World::corrections`].
-    Correction(&'static str, String),
+    Correction(Package, String),
 }
 
 /// Stops high findings.
@@ -150,26 +134,29 @@ pub(super) struct World {
     pub(super) hour: i64,
     pub(super) advisories: Vec<Advisory>,
     pub(super) images: Vec<Asset>,
-    /// Indexes into `images`.
+    /// Indexes into `images`. For an image index, this is the image for amd64.
     pub(super) tags: BTreeMap<Name, usize>,
-    /// The distinct images that each tag has pointed to, newest first.
+    /// The distinct images that each tag has pointed to, on all platforms and newest first.
     pub(super) histories: BTreeMap<Name, Vec<usize>>,
     /// Oldest first.
     pub(super) sources: Vec<Asset>,
     pub(super) policy: Policy,
     pub(super) waivers: Vec<Waiver>,
     /// Packages that are declared to have the fixed version, with the route that deletes the rule.
-    pub(super) corrections: Vec<(&'static str, String)>,
+    pub(super) corrections: Vec<(Package, String)>,
     pub(super) running: Option<(Name, usize)>,
     /// The last image of that workload, even if it has stopped or the agent is silent.
-    pub(super) deployed: Option<usize>,
+    pub(super) deployed: Option<(Name, usize)>,
     /// The image in the template of another workload.
     pub(super) declared: Option<(Name, usize)>,
     /// The last admitted image of each repository.
     pub(super) admitted: BTreeMap<&'static str, usize>,
     pub(super) releases: Vec<Release>,
     pub(super) supersedes: bool,
-    pub(super) pinned: BTreeSet<usize>,
+    /// The pinned images, with the tags that pointed to them at the time.
+    pub(super) pinned: BTreeMap<usize, Vec<Name>>,
+    /// For a repository and an advisory's number, the first hour in which the finding was open.
+    pub(super) first_seen: BTreeMap<(&'static str, usize), i64>,
     pub(super) requires_approval: bool,
     /// The changes that await approval, with the IDs of their waivers.
     pub(super) requests: Vec<(String, Hiding)>,
@@ -177,18 +164,10 @@ pub(super) struct World {
 
 impl World {
     pub(super) fn new(registry: String) -> Self {
-        let advisory = |(number, package)| Advisory {
-            package,
-            number,
-            is_high: number < 2,
-            is_withdrawn: false,
-            has_cve: number == 0,
-        };
-
         Self {
             registry,
             hour: 0,
-            advisories: PACKAGES.into_iter().enumerate().map(advisory).collect(),
+            advisories: advisories(),
             images: Vec::new(),
             tags: BTreeMap::new(),
             histories: BTreeMap::new(),
@@ -202,7 +181,8 @@ impl World {
             admitted: BTreeMap::new(),
             releases: Vec::new(),
             supersedes: false,
-            pinned: BTreeSet::new(),
+            pinned: BTreeMap::new(),
+            first_seen: BTreeMap::new(),
             requires_approval: false,
             requests: Vec::new(),
         }
@@ -219,12 +199,42 @@ impl World {
         }
     }
 
+    /// Returns the image and the other image of its index.
+    pub(super) fn platforms(&self, image: usize) -> Vec<usize> {
+        std::iter::once(image).chain(self.images[image].other_platform).collect()
+    }
+
+    /// Returns the names under which an image is in use. Only workloads are limited to one platform.
+    fn used_names(&self, image: usize) -> Vec<Name> {
+        let workloads = [self.deployed, self.declared].into_iter().flatten();
+        let mut names: Vec<Name> =
+            workloads.filter(|(_, index)| *index == image).map(|(name, _)| name).collect();
+
+        for platform in self.platforms(image) {
+            let asset = &self.images[platform];
+            if self.admitted.values().any(|index| *index == platform) {
+                names.extend(&asset.admitted_names);
+            }
+
+            match self.pinned.get(&platform) {
+                Some(tags) if tags.is_empty() => names.extend(&asset.names),
+                Some(tags) => names.extend(tags),
+                None => {}
+            }
+
+            let releases =
+                self.releases.iter().filter(|it| it.is_supported && it.image == platform);
+            names.extend(releases.map(|release| release.name));
+        }
+        names
+    }
+
     pub(super) fn is_in_use(&self, image: usize) -> bool {
-        self.deployed == Some(image)
-            || self.declared.is_some_and(|(_, index)| index == image)
-            || self.admitted.values().any(|index| *index == image)
-            || self.pinned.contains(&image)
-            || self.releases.iter().any(|release| release.is_supported && release.image == image)
+        !self.used_names(image).is_empty()
+    }
+
+    pub(super) fn current_images(&self) -> Vec<usize> {
+        (0..self.images.len()).filter(|image| self.is_current(*image)).collect()
     }
 
     pub(super) fn is_current(&self, image: usize) -> bool {
@@ -239,8 +249,12 @@ impl World {
 
     pub(super) fn is_superseded(&self, image: usize) -> bool {
         // A tag that has moved is its own line, and a later 1.1 is a fix of a maintained release.
-        let only_image =
-            |name: Name| self.histories.get(&name).filter(|all| all.len() == 1).map(|all| all[0]);
+        let only_image = |name: Name| {
+            let mut history = self.histories.get(&name)?.clone();
+            history.retain(|other| self.images[*other].is_arm == self.images[image].is_arm);
+            let [only] = history[..] else { return None };
+            self.current_names(only).contains(&name).then_some(only)
+        };
         let is_later =
             |newer: usize| self.images[newer].added_hour >= self.images[image].added_hour;
         let is_replaced = |name: &Name| {
@@ -256,7 +270,7 @@ impl World {
             && names.iter().all(is_replaced)
     }
 
-    /// A tag's alert is about its newest current image that fails.
+    /// A tag's alert is about its newest current image that fails, on any platform.
     pub(super) fn has_alert(&self, image: usize) -> bool {
         self.histories.iter().any(|(name, history)| {
             let fails = |index: &&usize| {
@@ -264,7 +278,7 @@ impl World {
                     && self.listed_names(**index).contains(name)
                     && self.image_verdict(**index, *name) == Verdict::Stop
             };
-            history.iter().find(fails) == Some(&image)
+            history.iter().find(fails).is_some_and(|found| self.platforms(image).contains(found))
         })
     }
 
@@ -273,23 +287,32 @@ impl World {
     }
 
     pub(super) fn current_names(&self, image: usize) -> Vec<Name> {
-        self.tags.iter().filter(|(_, index)| **index == image).map(|(name, _)| *name).collect()
+        let platforms = self.platforms(image);
+        self.tags
+            .iter()
+            .filter(|(_, index)| platforms.contains(index))
+            .map(|(name, _)| *name)
+            .collect()
     }
 
-    /// Also includes the name under which the image runs. An image without a tag has its former names.
+    /// Also includes the names under which the image is in use. An image without a tag has its former names.
     pub(super) fn listed_names(&self, image: usize) -> Vec<Name> {
         let mut names = self.current_names(image);
         if names.is_empty() {
             names.extend(&self.images[image].names);
         }
 
-        names.extend(self.running.filter(|(_, index)| *index == image).map(|(name, _)| name));
+        names.extend(self.used_names(image));
         names
     }
 
+    pub(super) fn is_corrected(&self, package: Package) -> bool {
+        self.corrections.iter().any(|(corrected, _)| *corrected == package)
+    }
+
     /// Returns the findings that are open in a repository.
-    pub(super) fn open(&self, asset: &Asset, repository: &str) -> Vec<Advisory> {
-        let is_waived = |advisory: &Advisory| {
+    pub(super) fn open(&self, asset: &Asset, repository: &str) -> Vec<Finding> {
+        let is_waived = |finding: &Finding| {
             self.waivers.iter().any(|waiver| {
                 let is_in_scope = match &waiver.scope {
                     Scope::Account => true,
@@ -297,28 +320,48 @@ impl World {
                     Scope::Asset(id) => *id == asset.id,
                 };
                 let is_active = waiver.expires.is_none_or(|hour| self.hour < hour);
-                is_in_scope && is_active && advisory.is_called(&waiver.vulnerability)
+                let is_named = finding.advisory.is_called(&waiver.vulnerability)
+                    && waiver.package.is_none_or(|package| package == finding.package);
+                is_in_scope && is_active && is_named
             })
         };
-        let is_corrected = |package| self.corrections.iter().any(|(name, _)| *name == package);
+        let finding = |advisory: &Advisory| {
+            let package = *asset.packages.iter().find(|it| advisory.packages.contains(it))?;
+            Some(Finding { advisory: *advisory, package })
+        };
 
-        let mut open = self.advisories.clone();
-        open.retain(|it| asset.packages.contains(&it.package) && !it.is_withdrawn);
-        open.retain(|it| !is_corrected(it.package) && !is_waived(it));
+        let mut open: Vec<Finding> = self.advisories.iter().filter_map(finding).collect();
+        open.retain(|it| !it.advisory.is_withdrawn && !self.is_corrected(it.package));
+        open.retain(|it| asset.annotated != Some(it.package) && !is_waived(it));
         open
     }
 
-    /// Returns the displayed IDs of the findings that are open under any listed name.
-    pub(super) fn listed_findings(&self, image: usize) -> BTreeSet<String> {
+    /// Returns the findings that are open under any listed name.
+    pub(super) fn listed_findings(&self, image: usize) -> Vec<Finding> {
         let names = self.listed_names(image).into_iter();
-        let open = names.flat_map(|name| self.open(&self.images[image], name.repository));
-        open.map(|advisory| advisory.displayed_id())
-            .chain(self.images[image].os_finding())
+        let mut open: Vec<Finding> =
+            names.flat_map(|name| self.open(&self.images[image], name.repository)).collect();
+
+        open.sort_by_key(|finding| finding.advisory.number);
+        open.dedup_by_key(|finding| finding.advisory.number);
+        open
+    }
+
+    /// Returns the numbers of the advisories that violate the policy's rule.
+    pub(super) fn violations(&self, asset: &Asset, repository: &str) -> BTreeSet<usize> {
+        let is_allowlisted = |advisory: &Advisory| {
+            let item = self.policy.allowlist_item.as_ref();
+            item.is_some_and(|(id, end)| *id == advisory.id() && self.hour < *end)
+        };
+
+        let open = self.open(asset, repository).into_iter().map(|finding| finding.advisory);
+        open.filter(|it| it.is_high && asset.can_fix(it) && !is_allowlisted(it))
+            .map(|advisory| advisory.number)
             .collect()
     }
 
     pub(super) fn verdict(&self, asset: &Asset, name: Name) -> Verdict {
-        let Policy { has_lenient_tag, maps_only_apps, allowlist_item, denylisted } = &self.policy;
+        let Policy { has_lenient_tag, maps_only_apps, denylisted, .. } = &self.policy;
         if denylisted.as_ref() == Some(&asset.id) {
             return Verdict::Stop;
         }
@@ -328,17 +371,20 @@ impl World {
             return Verdict::Incomplete;
         }
 
-        let is_allowlisted = |advisory: &Advisory| {
-            allowlist_item
-                .as_ref()
-                .is_some_and(|(id, end)| *id == advisory.id() && self.hour < *end)
-        };
-        let open = self.open(asset, name.repository);
-        match open.iter().any(|advisory| advisory.is_high && !is_allowlisted(advisory)) {
-            false => Verdict::Go,
-            true if is_lenient => Verdict::Warn,
-            true => Verdict::Stop,
+        if self.violations(asset, name.repository).is_empty() {
+            Verdict::Go
+        } else if is_lenient {
+            Verdict::Warn
+        } else {
+            Verdict::Stop
         }
+    }
+
+    /// Returns the worst verdict of any member, on any platform.
+    pub(super) fn release_verdict(&self, release: &Release) -> Verdict {
+        let images = self.platforms(release.image).into_iter();
+        let verdicts = images.map(|image| self.image_verdict(image, release.name));
+        verdicts.fold(self.source_verdict(&self.sources[release.source]), Verdict::max)
     }
 
     pub(super) fn image_verdict(&self, image: usize, name: Name) -> Verdict {
