@@ -13,6 +13,8 @@ use serde::{Deserialize, Serialize};
 pub const LEVEL: u32 = 19;
 /// The first cluster version with inactive builds.
 pub const INACTIVE_LEVEL: u32 = 23;
+/// The first cluster version in which a role in a team can pin images.
+pub const TEAM_PIN_LEVEL: u32 = 24;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Settings {
@@ -140,6 +142,17 @@ pub enum Change {
         account: AccountName,
         image: Digest,
     },
+    /// Pins an image for a caller whose role is limited to teams. The proposer checks the image's team.
+    PinInTeam {
+        account: AccountName,
+        image: Digest,
+        reason: String,
+    },
+    /// The reverse of [`Self::PinInTeam`].
+    UnpinInTeam {
+        account: AccountName,
+        image: Digest,
+    },
 }
 
 /// The result of a [`Change`].
@@ -161,6 +174,7 @@ impl Rules for Change {
                 Needs::Account(account, Permission::UpdateApplication)
             }
             Self::Mark { .. } | Self::MarkInactive { .. } | Self::RecordCheck { .. } => Needs::Node,
+            Self::PinInTeam { .. } | Self::UnpinInTeam { .. } => Needs::Row,
         }
     }
 
@@ -174,10 +188,11 @@ impl Rules for Change {
             Self::SetSettingsV2 { .. } | Self::MarkInactive { .. } | Self::RecordCheck { .. } => {
                 INACTIVE_LEVEL
             }
+            Self::PinInTeam { .. } | Self::UnpinInTeam { .. } => TEAM_PIN_LEVEL,
         }
     }
 
     fn allowed_when_disk_full(&self) -> bool {
-        matches!(self, Self::Unpin { .. })
+        matches!(self, Self::Unpin { .. } | Self::UnpinInTeam { .. })
     }
 }

@@ -9,6 +9,8 @@ use serde::{Deserialize, Serialize};
 
 /// The first cluster version that supports these commands.
 pub const LEVEL: u32 = 15;
+/// The first cluster version in which resuming the support of a version changes the [`Basis`].
+pub const SUPPORT_LEVEL: u32 = 24;
 
 /// A value of 0, which is the default, keeps everything.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -25,7 +27,7 @@ pub struct Settings {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Basis {
     pub settings: Settings,
-    /// Counts the changes that can protect a source from deletion.
+    /// Counts the changes that can protect a source or a version from deletion.
     pub reference_count: u64,
 }
 

@@ -14,6 +14,7 @@ use kedge_model::event::Event;
 use kedge_model::image::{Image, ImageTag};
 use kedge_model::limits::{BUILDS_MARKED_MAX, MINOR_LINE_PATTERNS_MAX};
 use kedge_model::message;
+use kedge_model::permission::Permission;
 use kedge_model::rejection::RejectionCode;
 use kedge_model::subscription::SubscriptionTarget;
 use kedge_model::tokens::AccountName;
@@ -111,19 +112,15 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
             set_settings(work, account, &Settings { retires_inactive, ..new.clone().into() })?;
         }
         Change::SetSettingsV2 { account, settings } => set_settings(work, account, settings)?,
-        Change::Pin { account, image, reason } => {
-            triage::check_text("reason", reason)?;
-            check_image(work, account, image)?;
-
-            let by = triage::author(work);
-            let pin = Pin { image: *image, reason: reason.clone(), by, at: work.at() };
-            row::put(&mut work.txn, of_image(Keyspace::Pins, account, image), &pin)?;
-            usage::on_pin(work, account, image)?;
-            make_current(work, account, image)?;
+        Change::Pin { account, image, reason } => add_pin(work, account, image, reason)?,
+        Change::Unpin { account, image } => remove_pin(work, account, image)?,
+        Change::PinInTeam { account, image, reason } => {
+            crate::team_role::allow(work, account, Permission::CreateVulnAnnotation)?;
+            add_pin(work, account, image, reason)?;
         }
-        Change::Unpin { account, image } => {
-            check_image(work, account, image)?;
-            row::delete(&mut work.txn, of_image(Keyspace::Pins, account, image))?;
+        Change::UnpinInTeam { account, image } => {
+            crate::team_role::allow(work, account, Permission::CreateVulnAnnotation)?;
+            remove_pin(work, account, image)?;
         }
         Change::SetSupport { account, application, version, is_supported } => {
             application::existing_version(work, account, application, version)?;
@@ -131,6 +128,9 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
             let key = ends_of_support(account, application).text(version);
             if *is_supported {
                 row::delete(&mut work.txn, key)?;
+                if work.knows(kedge_model::retention::SUPPORT_LEVEL) {
+                    crate::retention::note_reference(work, account)?;
+                }
             } else {
                 let end = EndOfSupport { at: work.at() };
                 row::put(&mut work.txn, key, &end)?;
@@ -149,6 +149,29 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
         Change::RecordCheck { account, image } => record_activity(work, account, image)?,
     }
     Ok(Answer::Done)
+}
+
+fn add_pin(
+    work: &mut Work<'_, '_>,
+    account: &AccountName,
+    image: &Digest,
+    reason: &str,
+) -> Result<()> {
+    triage::check_text("reason", reason)?;
+    check_image(work, account, image)?;
+
+    let by = triage::author(work);
+    let pin = Pin { image: *image, reason: reason.to_owned(), by, at: work.at() };
+    row::put(&mut work.txn, of_image(Keyspace::Pins, account, image), &pin)?;
+    usage::on_pin(work, account, image)?;
+    make_current(work, account, image)?;
+    Ok(())
+}
+
+fn remove_pin(work: &mut Work<'_, '_>, account: &AccountName, image: &Digest) -> Result<()> {
+    check_image(work, account, image)?;
+    row::delete(&mut work.txn, of_image(Keyspace::Pins, account, image))?;
+    Ok(())
 }
 
 fn check_batch(count: usize) -> Result<()> {

@@ -37,7 +37,7 @@ pub fn basis(view: &dyn View, account: &AccountName) -> std::result::Result<Basi
     })
 }
 
-/// Invalidates the current selection, because one of its sources may now be in use.
+/// Invalidates the current selection, because one of its objects may now be in use.
 pub(crate) fn note_reference(work: &mut Work<'_, '_>, account: &AccountName) -> Result<()> {
     if work.knows(LEVEL) {
         let count = row::counter(&work.txn, references(account))?;

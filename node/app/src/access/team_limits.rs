@@ -88,6 +88,8 @@ const WRITES: &[(Method, &str)] = &[
     (Method::Delete, "/kedge/v1/decisions/{id}"),
     (Method::Post, "/kedge/v1/decisions/{id}/review"),
     (Method::Post, "/kedge/v1/findings/notify"),
+    (Method::Put, "/kedge/v1/images/{image_digest}/pin"),
+    (Method::Delete, "/kedge/v1/images/{image_digest}/pin"),
     (Method::Delete, "/kedge/v1/waivers/{waiver}"),
     (Method::Post, "/kedge/v1/waivers/{waiver}/renew"),
     (Method::Post, "/kedge/v1/waivers/{waiver}/review"),

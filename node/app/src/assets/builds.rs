@@ -353,11 +353,13 @@ async fn pin_image(
     let PinRequest { reason } = body;
     let reason = reason.trim().to_owned();
 
-    cx.change(
-        caller.caller(),
-        Change::Pin { account: caller.account.clone(), image: image.digest, reason },
-    )
-    .await?;
+    let account = caller.account.clone();
+    let command = if is_limited_to_teams(cx, caller)? {
+        Change::PinInTeam { account, image: image.digest, reason }
+    } else {
+        Change::Pin { account, image: image.digest, reason }
+    };
+    cx.change(caller.caller(), command).await?;
     describe(cx, &image).await
 }
 
@@ -367,5 +369,17 @@ async fn unpin_image(
     UnpinImage { image_digest }: UnpinImage,
 ) -> Result<(), AppError> {
     let image = existing_image(cx, caller, &image_digest, Permission::CreateVulnAnnotation).await?;
-    change(cx, caller, Change::Unpin { account: caller.account.clone(), image: image.digest }).await
+
+    let account = caller.account.clone();
+    let command = if is_limited_to_teams(cx, caller)? {
+        Change::UnpinInTeam { account, image: image.digest }
+    } else {
+        Change::Unpin { account, image: image.digest }
+    };
+    change(cx, caller, command).await
+}
+
+/// [`existing_image`] finds only the images of such a caller's teams.
+fn is_limited_to_teams(cx: &Context, caller: &Identity) -> Result<bool, AppError> {
+    Ok(cx.team_limit(caller, Permission::CreateVulnAnnotation)?.is_some())
 }

@@ -1,7 +1,7 @@
 //! Roles that are limited to a team: what they allow, who may grant them, and when they end.
 
 use crate::decisions::{accept, admin, ann, put_team, set_rules, world_at};
-use crate::world::{World, node, user};
+use crate::world::{World, add_image, node, user};
 use crate::{exceptions, notifications, roles};
 use kedge_artifact::time::Timestamp;
 use kedge_model::account::Role;
@@ -14,7 +14,7 @@ use kedge_model::rejection::RejectionCode;
 use kedge_model::team_role::{Change, Holder, TeamRole};
 use kedge_model::tokens::Caller;
 use kedge_model::triage::{self, LEVEL, Notice};
-use kedge_model::{group, own_role, role, team};
+use kedge_model::{build, group, own_role, role, team};
 use kedge_state::team_role as state;
 
 fn in_blue(holder: Holder, role: &str) -> TeamRole {
@@ -172,4 +172,32 @@ fn grants_end_with_their_user_group_role_and_team() {
     world.ok(ann(), grant_user("tess", "read-only", None));
     world.ok(ann(), team::Change::Delete { account: "acme".into(), name: "blue".into() }.into());
     assert_eq!(grant_count(&world), 0);
+}
+
+#[test]
+fn a_pin_in_a_team_needs_its_cluster_version_and_a_role_that_may_decide() {
+    let mut world = world_at(build::TEAM_PIN_LEVEL - 1);
+    for (name, role) in [("tess", "full-control"), ("rita", "read-only")] {
+        add_user(&mut world, name);
+        world.ok(ann(), grant_user(name, role, None));
+    }
+    world.ok(ann(), Command::AddImage(Box::new(add_image("acme", "app"))));
+
+    let image = world.image("acme", "app").digest;
+    let pin = build::Change::PinInTeam { account: "acme".into(), image, reason: String::new() };
+    let unpin = build::Change::UnpinInTeam { account: "acme".into(), image };
+    let author = |world: &World| {
+        kedge_state::build::pin(&world.kv, &"acme".into(), &image).unwrap().map(|pin| pin.by)
+    };
+
+    world.refused(tess(), pin.clone().into());
+    world.raise_to(build::TEAM_PIN_LEVEL);
+
+    assert_eq!(world.code(user("rita", "acme"), pin.clone().into()), RejectionCode::Forbidden);
+    world.ok(tess(), pin.into());
+    assert_eq!(author(&world).as_deref(), Some("tess"));
+
+    assert_eq!(world.code(user("rita", "acme"), unpin.clone().into()), RejectionCode::Forbidden);
+    world.ok(tess(), unpin.into());
+    assert_eq!(author(&world), None);
 }

@@ -12,6 +12,7 @@ const TESS: User = User("tess");
 const MEMBERS: &str = "/kedge/v1/teams/blue/members";
 const BLUE_TAG: &str = "q.io/blue/app:1";
 const IMAGE: &str = "/v2/images/{image_digest}";
+const PIN: &str = "/kedge/v1/images/{image_digest}/pin";
 const SOURCE: &str = "/v2/sources/{source_id}";
 
 /// Starts a node on which the image of each team has one finding. Returns the image of `blue`.
@@ -79,6 +80,7 @@ async fn call(world: &World, user: User, route: &Route, path: &str) -> Answer {
             json!({"source": {"tag": {"pull_string": "127.0.0.1:1/red/app:1"}}})
         }
         ("PATCH", "/kedge/v1/alerts/{id}") => json!({"assignee": "tess"}),
+        ("PUT", PIN) => json!({"reason": "deployed"}),
         ("PUT", DECISION) => json!({"revision": 1, "reason": "still unused"}),
         _ => return call.send().await,
     };
@@ -137,6 +139,7 @@ async fn matrix_of_a_team_member() {
                 // The repository belongs to the other team.
                 "/v2/images" => 403,
                 WAIVER => 204,
+                PIN if route.method == Method::Delete => 204,
                 _ => 200,
             };
             assert_eq!(status, expected, "{what}");
