@@ -11,6 +11,7 @@ mod retention;
 pub(crate) mod running;
 
 pub use plan::PlannedTransition;
+pub use retention::Expirations;
 pub use running::RunningImages;
 
 use crate::images::results::Results;
@@ -30,7 +31,7 @@ use kedge_state::{archive, image, tag, version};
 use kedge_storage::blobs::BlobDigest;
 use kedge_storage::kv::View;
 use plan::{Candidate, count_in_use, plan};
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 
 /// The images that rules or policies remove.
@@ -105,9 +106,7 @@ impl Archives {
 
         let in_use = AssetsInUse::read_complete(&self.shared, account).await?;
         let (account, now) = (account.clone(), self.shared.guarded_now()?);
-        let is_in_use =
-            move |image: &Image| in_use.reason(&image.digest).is_some() || running.has(image);
-        let images = self.read(move |view| candidates(view, &account, &is_in_use)).await?;
+        let images = self.read(move |view| candidates(view, &account, &in_use, &running)).await?;
 
         Ok(Removals {
             images: plan(&rules, &images, now),
@@ -263,7 +262,8 @@ type ArchivedTagTimes = HashMap<String, Vec<Timestamp>>;
 fn candidates(
     view: &dyn View,
     account: &AccountName,
-    is_in_use: &dyn Fn(&Image) -> bool,
+    in_use: &AssetsInUse,
+    running: &RunningImages,
 ) -> Result<Vec<Candidate>, StateError> {
     let (archived, last_runs) =
         (archived_images(view, account)?, archive::last_runs(view, account)?);
@@ -274,8 +274,16 @@ fn candidates(
         }
     }
     let last_run = |digest: &Digest| last_runs.get(digest).map(|run| run.at);
+    let is_in_use = |image: &Image| in_use.reason(&image.digest).is_some() || running.has(image);
+
+    // Unless a version has recorded its index, `AssetsInUse` knows only the platforms outside the archive.
+    let unarchived = images(view, account)?;
+    let all = unarchived.iter().chain(archived.iter().map(|archived| &archived.image));
+    let kept = all.filter(|image| in_use.is_pinned_or_released(&image.digest));
+    let kept_indexes: HashSet<Digest> = kept.map(|image| image.parent_digest).collect();
+
     let mut found = Vec::new();
-    for image in images(view, account)? {
+    for image in unarchived {
         let Some(since) = unused_since(&image).filter(|_| image.result.is_some()) else { continue };
         let tags = image.tags.iter().map(|seen| {
             Ok((
@@ -304,7 +312,7 @@ fn candidates(
             tags: tags.collect::<Result<_, StateError>>()?,
             since: *archived_at,
             is_archived: true,
-            is_in_use: is_in_use(image),
+            is_in_use: is_in_use(image) || kept_indexes.contains(&image.parent_digest),
             last_run: last_run(&image.digest),
         });
     }

@@ -1,4 +1,5 @@
-//! Selects and deletes old sources, application versions and expired exceptions.
+//! Selects and deletes old sources, application versions and expired exceptions. Supported versions and
+//! their sources are always kept.
 
 use super::Archives;
 use crate::estate::finding_list::current_sources;
@@ -10,14 +11,29 @@ use kedge_model::retention::{Change, Expired, Settings};
 use kedge_model::source::Source;
 use kedge_model::tokens::AccountName;
 use kedge_state::row::StateError;
-use kedge_state::{application, exception, image, relationship, retention, source};
+use kedge_state::{application, build, exception, image, relationship, retention, source};
 use kedge_storage::kv::View;
 use std::collections::{BTreeMap, BTreeSet};
 
 type Read<T> = Result<T, StateError>;
 
-/// The objects to delete, with their names for users.
 type Selected = Vec<(Expired, String)>;
+
+/// The objects of an account that are beyond their retention.
+#[derive(Debug, Default)]
+pub struct Expirations {
+    /// The objects to delete, with their names for users.
+    pub objects: Selected,
+    /// Number of further objects that are kept, because they are supported versions or belong to one.
+    pub in_use_count: u64,
+}
+
+/// The IDs of the sources in the versions that remain.
+#[derive(Default)]
+struct VersionSources {
+    all: BTreeSet<String>,
+    supported: BTreeSet<String>,
+}
 
 /// Removes and returns all but the `kept` newest items. 0 keeps all items.
 fn split_off_oldest<T>(items: &mut Vec<T>, kept: u32, time: impl Fn(&T) -> Timestamp) -> Vec<T> {
@@ -25,29 +41,40 @@ fn split_off_oldest<T>(items: &mut Vec<T>, kept: u32, time: impl Fn(&T) -> Times
     items.split_off(if kept == 0 { items.len() } else { items.len().min(kept as usize) })
 }
 
-/// Also returns the IDs of the sources in the remaining versions.
-fn old_versions(
+fn add_old_versions(
+    expirations: &mut Expirations,
     view: &dyn View,
     account: &AccountName,
     kept: u32,
-) -> Read<(Selected, BTreeSet<String>)> {
-    let (mut selected, mut used) = (Vec::new(), BTreeSet::new());
+) -> Read<VersionSources> {
+    let mut remaining = Vec::new();
     for owner in application::list(view, account)? {
         let mut versions = application::versions(view, account, &owner.id)?;
         for version in split_off_oldest(&mut versions, kept, |it| it.last_updated) {
+            if build::is_supported(view, &version)? {
+                expirations.in_use_count += 1;
+                remaining.push(version);
+                continue;
+            }
+
             let Version { application, id, name, last_updated, .. } = version;
             let name = format!("{}@{name}", owner.name);
-            selected.push((Expired::Version { application, id, last_updated }, name));
+            expirations.objects.push((Expired::Version { application, id, last_updated }, name));
         }
-        for version in &versions {
-            for association in application::artifacts(view, version)? {
-                if let Artifact::Source(id) = association.artifact {
-                    used.insert(id);
-                }
+        remaining.append(&mut versions);
+    }
+
+    let mut sources = VersionSources::default();
+    for version in &remaining {
+        let is_supported = build::is_supported(view, version)?;
+        for association in application::artifacts(view, version)? {
+            if let Artifact::Source(id) = association.artifact {
+                sources.supported.extend(is_supported.then(|| id.clone()));
+                sources.all.insert(id);
             }
         }
     }
-    Ok((selected, used))
+    Ok(sources)
 }
 
 /// Policy rules compare an image with its related sources.
@@ -63,28 +90,33 @@ fn has_related_image(view: &dyn View, source: &Source) -> Read<bool> {
     Ok(false)
 }
 
-fn old_sources(
+fn add_old_sources(
+    expirations: &mut Expirations,
     view: &dyn View,
     account: &AccountName,
     kept: u32,
-    mut used: BTreeSet<String>,
-) -> Read<Selected> {
+    in_versions: &VersionSources,
+) -> Read<()> {
     let sources = source::list(view, account)?;
-    used.append(&mut current_sources(&sources));
+    let current = current_sources(&sources);
     let mut by_name: BTreeMap<_, Vec<&Source>> = BTreeMap::new();
     for source in &sources {
         by_name.entry((&source.name.host, &source.name.repository)).or_default().push(source);
     }
-    let mut selected = Vec::new();
+
     for revisions in by_name.values_mut() {
         for source in split_off_oldest(revisions, kept, |it| it.last_updated) {
-            if !used.contains(&source.id) && !has_related_image(view, source)? {
-                let (id, last_updated) = (source.id.clone(), source.last_updated);
-                selected.push((Expired::Source { id, last_updated }, source.name.to_string()));
+            expirations.in_use_count += u64::from(in_versions.supported.contains(&source.id));
+
+            let is_needed = in_versions.all.contains(&source.id) || current.contains(&source.id);
+            if !is_needed && !has_related_image(view, source)? {
+                let object =
+                    Expired::Source { id: source.id.clone(), last_updated: source.last_updated };
+                expirations.objects.push((object, source.name.to_string()));
             }
         }
     }
-    Ok(selected)
+    Ok(())
 }
 
 fn old_exceptions(
@@ -110,12 +142,15 @@ impl Archives {
         account: &AccountName,
         settings: Settings,
         now: Timestamp,
-    ) -> Result<Selected, Fault> {
+    ) -> Result<Expirations, Fault> {
         let account = account.clone();
+        let Settings { source_revisions, application_versions, expired_exception_days } = settings;
+
         self.read(move |view| {
-            let (mut all, used) = old_versions(view, &account, settings.application_versions)?;
-            all.extend(old_exceptions(view, &account, settings.expired_exception_days, now)?);
-            all.extend(old_sources(view, &account, settings.source_revisions, used)?);
+            let mut all = Expirations::default();
+            let in_versions = add_old_versions(&mut all, view, &account, application_versions)?;
+            all.objects.extend(old_exceptions(view, &account, expired_exception_days, now)?);
+            add_old_sources(&mut all, view, &account, source_revisions, &in_versions)?;
             Ok(all)
         })
         .await
@@ -131,7 +166,7 @@ impl Archives {
         }
         let selected = self.beyond_retention(account, settings, self.shared.guarded_now()?).await?;
         let mut count = 0;
-        for (object, name) in selected.into_iter().take(EXPIRED_AT_ONCE_MAX) {
+        for (object, name) in selected.objects.into_iter().take(EXPIRED_AT_ONCE_MAX) {
             if read_basis()? != basis {
                 break;
             }

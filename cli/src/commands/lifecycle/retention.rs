@@ -16,7 +16,7 @@ pub(crate) struct RetentionArgs {
     /// Keep this many revisions of each source repository or uploaded SBOM; 0 keeps all
     #[arg(long, value_name = "COUNT")]
     source_revisions: Option<u32>,
-    /// Keep this many versions of each application; 0 keeps all
+    /// Keep this many versions of each application, and all supported ones; 0 keeps all
     #[arg(long, value_name = "COUNT")]
     application_versions: Option<u32>,
     /// Delete exceptions this many days after they expire; 0 keeps all
@@ -45,6 +45,14 @@ pub(super) async fn run(
     if args.dry_run || body != stored {
         let preview = client.call(PreviewLifecycleRetention { body }).await?;
         let count = text::count(preview.total as usize, "object");
+        if preview.in_use_count > 0 {
+            session.ui.note(&format!(
+                "{} would be kept for a supported release; to end its support, run 'kedgectl \
+                 application version support NAME@VERSION --end'",
+                text::count_u64(preview.in_use_count, "older object")
+            ));
+        }
+
         if args.dry_run {
             session.ui.note(&format!("{count} would be deleted"));
             return args.output.list(session.out, "RetentionPreview", &preview.objects, &columns());

@@ -30,7 +30,7 @@ operations! {
 pub struct LifecycleRetention {
     /// Revisions to keep of each source repository or uploaded SBOM.
     pub source_revisions: u32,
-    /// Versions to keep of each application.
+    /// Versions to keep of each application. Supported versions are always kept.
     pub application_versions: u32,
     /// Days to keep an exception after it has expired.
     pub expired_exception_days: u32,
@@ -44,6 +44,9 @@ pub struct RetentionPreview {
     pub total: u64,
     /// The first 10,000 objects.
     pub objects: Vec<ExpiredObject>,
+    /// Number of further objects that are kept, because they are supported versions or belong to one.
+    #[serde(default)]
+    pub in_use_count: u64,
 }
 
 /// An object that is beyond its retention.

@@ -53,9 +53,11 @@ async fn preview_lifecycle_retention(
     for account in cx.handle().read(account::list)? {
         let selected =
             archives.beyond_retention(&account.name, to_settings(body), cx.now()).await?;
-        preview.total += selected.len() as u64;
+        preview.total += selected.objects.len() as u64;
+        preview.in_use_count += selected.in_use_count;
+
         let room = RETENTION_PREVIEW_MAX - preview.objects.len();
-        for (object, name) in selected.into_iter().take(room) {
+        for (object, name) in selected.objects.into_iter().take(room) {
             let kind = match object {
                 Expired::Source { .. } => "source",
                 Expired::Version { .. } => "application_version",
