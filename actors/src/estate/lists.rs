@@ -69,7 +69,6 @@ enum Set {
     All,
     /// Images that a tag points to.
     Current,
-    Retired,
     Analysis(AnalysisState),
     Verdict(Option<Action>),
     /// Images of a distribution. Each image is in two sets, such as `debian` and `debian:12`.
@@ -89,7 +88,6 @@ impl Facts {
     fn sets(&self) -> Vec<Set> {
         let mut sets = vec![Set::All, Set::Analysis(self.analysis), Set::Verdict(self.verdict)];
         sets.extend(self.is_current().then_some(Set::Current));
-        sets.extend(self.is_retired().then_some(Set::Retired));
         if !self.distro.is_empty() {
             sets.push(Set::Distro(self.distro.clone()));
         }
@@ -172,19 +170,9 @@ impl Lists {
         self.sets.get(set).cloned().unwrap_or_default()
     }
 
-    /// Returns the currently tagged images in an analysis state.
+    /// Returns all images in an analysis state.
     pub(super) fn in_state(&self, state: AnalysisState) -> Numbers {
-        self.counted() & self.set(&Set::Analysis(state))
-    }
-
-    /// Returns the currently tagged images with this verdict, or with none.
-    pub(super) fn with_verdict(&self, verdict: Option<Action>) -> Numbers {
-        self.counted() & self.set(&Set::Verdict(verdict))
-    }
-
-    /// Returns the tagged images that are not retired.
-    fn counted(&self) -> Numbers {
-        self.set(&Set::Current) - self.set(&Set::Retired)
+        self.set(&Set::Analysis(state))
     }
 
     fn known(&self, number: u32) -> Option<&ListEntry> {

@@ -1,29 +1,31 @@
 //! Counts of an account's images and findings.
 
 use super::Estate;
-use super::finding_list::{AssetFilter, FindingQuery, Tally};
+use super::finding_list::{AssetFilter, AssetReader, FindingQuery, Tally};
 use super::inventory::IndexCoverage;
 use crate::feeds::age::{self, FeedAge};
 use crate::runtime::fault::Fault;
 use kedge_artifact::advisory::SeverityRank;
+use kedge_artifact::digest::Digest;
+use kedge_estate::Numbers;
 use kedge_feeds::dataset::Dataset;
 use kedge_model::account::Account;
 use kedge_model::day::{Day, EXPLOITED_UNKNOWN};
-use kedge_model::evaluation::Action;
 use kedge_model::image::AnalysisState;
 use kedge_model::tokens::AccountName;
+use kedge_policy::Outcome;
 use std::collections::HashMap;
 use std::sync::Arc;
 
-/// Counts of the tagged images that are not superseded, and of the findings of current assets.
+/// Counts of the current assets and their findings.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Summary {
     /// Images by analysis state.
     pub by_state: Vec<(AnalysisState, u64)>,
-    /// Images by the newest verdict of the active policy.
-    pub by_verdict: Vec<(Action, u64)>,
-    /// Images without a verdict.
-    pub unevaluated: u64,
+    /// Images by their verdict in the list of assets.
+    pub by_verdict: Vec<(Outcome, u64)>,
+    /// Images, sources and SBOMs whose verdict in that list is incomplete.
+    pub incomplete_assets: u64,
     /// Open findings.
     pub findings: Tally,
     /// Images with a known exploited vulnerability.
@@ -44,12 +46,29 @@ const STATES: [AnalysisState; 4] = [
     AnalysisState::Analyzed,
     AnalysisState::Failed,
 ];
-const VERDICTS: [Action; 3] = [Action::Go, Action::Warn, Action::Stop];
+const VERDICTS: [Outcome; 4] = [Outcome::Go, Outcome::Warn, Outcome::Incomplete, Outcome::Stop];
+
+/// An asset as the list of assets shows it.
+struct ListedAsset {
+    digest: Digest,
+    is_image: bool,
+    verdict: Outcome,
+}
+
+fn listed_assets(reader: &AssetReader<'_>) -> Vec<ListedAsset> {
+    let states = reader.assets().into_iter();
+    let listed = states.map(|state| ListedAsset {
+        digest: state.asset.digest,
+        is_image: state.asset.is_image(),
+        verdict: state.outcome(state.asset.verdict()),
+    });
+    listed.collect()
+}
 
 impl Summary {
     /// Converts the summary to a daily history row.
     pub(crate) fn day(&self, day: u32) -> Day {
-        let stopped = self.by_verdict.iter().find(|(action, _)| *action == Action::Stop);
+        let stopped = self.by_verdict.iter().find(|(verdict, _)| *verdict == Outcome::Stop);
         let worst = SEVERITIES.map(|rank| self.findings.of_severity(rank));
         let images = self.by_state.iter().map(|(_, count)| count).sum();
         let is_known = self.has_kev_data || images == 0;
@@ -138,31 +157,43 @@ impl Estate {
         super::off_thread(find).await
     }
 
-    /// Counts the account's tagged images, and the findings of the selected assets.
+    /// Counts the selected assets and their findings.
     pub async fn summary(
         &self,
         account: &AccountName,
         assets: AssetFilter,
     ) -> Result<Summary, Fault> {
-        let list =
-            self.findings(account, FindingQuery { assets, ..FindingQuery::default() }).await?;
-        let mut summary = Summary {
+        let query = FindingQuery { assets: assets.clone(), ..FindingQuery::default() };
+        let list = self.findings(account, query).await?;
+
+        let listed = self.read_assets(account, assets, listed_assets).await?;
+        let with_verdict = |verdict| listed.iter().filter(move |asset| asset.verdict == verdict);
+        let image_count = |verdict| with_verdict(verdict).filter(|asset| asset.is_image).count();
+
+        Ok(Summary {
+            by_state: self.count_by_state(account, &listed),
+            by_verdict: VERDICTS.map(|verdict| (verdict, image_count(verdict) as u64)).to_vec(),
+            incomplete_assets: with_verdict(Outcome::Incomplete).count() as u64,
             findings: list.page.tally,
             exploited_images: list.page.exploited_images,
             has_kev_data: list.has_kev_data,
             generation: list.generation.unwrap_or_default(),
             indexed: list.coverage.images,
             pending: list.coverage.pending,
-            ..Summary::default()
-        };
-        if let Some(images) = self.indexer.inventory.read().of(account) {
-            summary.by_state =
-                STATES.map(|state| (state, images.lists.in_state(state).len())).to_vec();
-            let count_with = |verdict| images.lists.with_verdict(verdict).len();
-            summary.by_verdict =
-                VERDICTS.map(|verdict| (verdict, count_with(Some(verdict)))).to_vec();
-            summary.unevaluated = count_with(None);
-        }
-        Ok(summary)
+        })
+    }
+
+    fn count_by_state(
+        &self,
+        account: &AccountName,
+        assets: &[ListedAsset],
+    ) -> Vec<(AnalysisState, u64)> {
+        let inventory = self.indexer.inventory.read();
+        let Some(images) = inventory.of(account) else { return Vec::new() };
+
+        let lists = &images.lists;
+        let numbers: Numbers =
+            assets.iter().filter_map(|asset| lists.number(&asset.digest)).collect();
+        STATES.map(|state| (state, lists.in_state(state).intersection_len(&numbers))).to_vec()
     }
 }

@@ -41,7 +41,10 @@ fn rows(summary: &Summary) -> Vec<Row> {
         ("known exploited", findings.known_exploited),
     ];
     let row = |subject| move |(kind, count)| Row { subject, kind, count };
-    images.map(row("images")).into_iter().chain(findings.map(row("findings"))).collect()
+    let incomplete = summary.incomplete_assets.map(|count| ("incomplete verdict", Some(count)));
+
+    let rows = images.map(row("images")).into_iter().chain(findings.map(row("findings")));
+    rows.chain(incomplete.map(row("assets"))).collect()
 }
 
 pub(super) async fn run(session: &Session, output: &ListOutput) -> Result<Exit, Failure> {
@@ -56,6 +59,11 @@ pub(super) async fn run(session: &Session, output: &ListOutput) -> Result<Exit, 
     ];
     output.list_in(session.out, "Summary", &summary, &rows(&summary), &columns)?;
     report_index_coverage(session, summary.looked_at);
+    if summary.incomplete_assets.is_some_and(|count| count > 0) {
+        session.ui.note(
+            "to list the incomplete verdicts, run 'kedgectl asset list --verdict incomplete'",
+        );
+    }
     if summary.known_exploited_images.is_none() {
         session.ui.warn(KEV_MISSING_TEXT);
     }

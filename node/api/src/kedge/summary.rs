@@ -22,14 +22,18 @@ operations! {
     ListDays: GET "/kedge/v1/summary/days", InAccount(Permission::ListImages) => DayList;
 }
 
-/// Counts of the images that a tag currently points to, and of the findings of current assets.
+/// Counts of the current assets and their findings.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(ToSchema))]
 pub struct Summary {
     /// Image counts by analysis status.
     pub analysis: AnalysisCounts,
-    /// Image counts by the active policy's latest verdict.
+    /// Image counts by verdict, as in `GET /kedge/v1/assets?kind=image`.
     pub verdicts: VerdictCounts,
+    /// Number of images, sources and SBOMs in `GET /kedge/v1/assets?verdict=incomplete`. Nodes before
+    /// 0.24 omit it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub incomplete_assets: Option<u64>,
     /// Open findings of all current assets, as in `GET /kedge/v1/findings` without filters.
     pub findings: FindingCounts,
     /// Number of images with a known exploited vulnerability. Null while the `kev` feed has no
@@ -108,7 +112,7 @@ impl FindingChanges {
 pub struct DaySummary {
     /// Date in UTC, such as `2030-01-31`.
     pub date: String,
-    /// Number of images that a tag pointed to.
+    /// Number of current images.
     pub images: u64,
     /// Number of images that failed the active policy.
     pub stopped: u64,

@@ -7,17 +7,16 @@ use crate::findings::search::anchore::to_search_coverage;
 use crate::handler::Handlers;
 use crate::identity::Identity;
 use kedge_actors::estate::finding_list::Movements;
-use kedge_actors::estate::{self, ImageFilter, Order, PackageFilter};
 use kedge_api::kedge::summary::FindingChanges;
 use kedge_api::kedge::summary::{
     AnalysisCounts, DayList, DaySummary, GetSummary, ListDays, Operations, Summary, VerdictCounts,
 };
 use kedge_artifact::time::{DAY_MS, Timestamp};
 use kedge_model::day::Day;
-use kedge_model::evaluation::Action;
 use kedge_model::image::AnalysisState;
 use kedge_model::ledger::Movement;
 use kedge_model::tokens::AccountName;
+use kedge_policy::Outcome;
 
 pub(crate) fn handlers() -> Handlers<Operations> {
     Handlers::new().add(get_summary).add(list_days)
@@ -25,13 +24,10 @@ pub(crate) fn handlers() -> Handlers<Operations> {
 
 async fn get_summary(cx: &Context, caller: &Identity, _: GetSummary) -> Result<Summary, AppError> {
     let assets = Reader::of_caller(cx, caller).await?.assets;
-    let teams = assets.visible_teams.clone();
-    let mut summary = cx.system().estate().summary(&caller.account, assets).await?;
-    if let Some(teams) = teams {
-        count_team_images(cx, &caller.account, teams, &mut summary).await?;
-    }
+    let summary = cx.system().estate().summary(&caller.account, assets).await?;
+
     let state = |state: AnalysisState| count_of(&summary.by_state, &state);
-    let verdict = |action: Action| count_of(&summary.by_verdict, &action);
+    let verdict = |outcome: Outcome| count_of(&summary.by_verdict, &outcome);
     Ok(Summary {
         analysis: AnalysisCounts {
             not_analyzed: state(AnalysisState::NotAnalyzed),
@@ -40,45 +36,17 @@ async fn get_summary(cx: &Context, caller: &Identity, _: GetSummary) -> Result<S
             analysis_failed: state(AnalysisState::Failed),
         },
         verdicts: VerdictCounts {
-            go: verdict(Action::Go),
-            warn: verdict(Action::Warn),
-            stop: verdict(Action::Stop),
-            none: summary.unevaluated,
+            go: verdict(Outcome::Go),
+            warn: verdict(Outcome::Warn),
+            stop: verdict(Outcome::Stop),
+            none: verdict(Outcome::Incomplete),
         },
+        incomplete_assets: Some(summary.incomplete_assets),
         findings: to_finding_counts(&summary.findings, summary.has_kev_data),
         known_exploited_images: summary.has_kev_data.then_some(summary.exploited_images),
         generation: summary.generation,
         looked_at: to_search_coverage(summary.indexed),
     })
-}
-
-/// Replaces the image counts of the account with those of the teams.
-async fn count_team_images(
-    cx: &Context,
-    account: &AccountName,
-    teams: Vec<String>,
-    summary: &mut estate::Summary,
-) -> Result<(), AppError> {
-    let current =
-        cx.system().estate().select_assets(account, cx.team_assets(account, teams).await?).await?;
-    let only: Option<Vec<_>> = Some(current.iter().map(|asset| asset.digest).collect());
-    let total = |analysis, verdict| {
-        let filter =
-            ImageFilter { analysis, verdict, only: only.clone(), ..ImageFilter::default() };
-        let filters = (filter, PackageFilter::default());
-        cx.system().estate().images(account, filters, Order::Newest, (None, 1))
-    };
-    let mut unevaluated = 0;
-    for (state, count) in &mut summary.by_state {
-        *count = total(Some(*state), None).await?.1;
-        unevaluated += *count;
-    }
-    for (action, count) in &mut summary.by_verdict {
-        *count = total(None, Some(*action)).await?.1;
-        unevaluated = unevaluated.saturating_sub(*count);
-    }
-    summary.unevaluated = unevaluated;
-    Ok(())
 }
 
 async fn list_days(cx: &Context, caller: &Identity, _: ListDays) -> Result<DayList, AppError> {
