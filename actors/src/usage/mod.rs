@@ -13,7 +13,7 @@ mod workloads;
 
 pub(crate) use marks::update_marks;
 pub(crate) use names::NameReader;
-pub use releases::{SupportedRelease, supported_releases};
+pub use releases::{SupportedRelease, supported_releases, version_assets};
 pub(crate) use workloads::containers;
 pub use workloads::{Recency, ReportCache};
 

@@ -39,8 +39,11 @@ pub fn supported_releases(
     view: &dyn View,
     account: &AccountName,
 ) -> Read<HashMap<Digest, BTreeSet<SupportedRelease>>> {
+    let versions = supported_versions(view, account)?;
+    let released = assets_of_versions(view, account, versions, |release, _| Ok(release.clone()))?;
+
     let mut releases: HashMap<Digest, BTreeSet<SupportedRelease>> = HashMap::new();
-    for (asset, release) in released_assets(view, account, |release, _| Ok(release.clone()))? {
+    for (asset, release) in released {
         releases.entry(asset).or_default().insert(release);
     }
     Ok(releases)
@@ -51,21 +54,29 @@ pub(super) fn released_names(
     view: &dyn View,
     account: &AccountName,
 ) -> Read<Vec<(Digest, Vec<String>)>> {
-    released_assets(view, account, |_, association| {
+    assets_of_versions(view, account, supported_versions(view, account)?, |_, association| {
         let target = application::resolve_artifact(view, account, &association.artifact)?;
         names::of_member(view, association, &target)
     })
 }
 
-/// Returns each asset of each supported release, with a value for the artifact that it belongs to.
-fn released_assets<T: Clone>(
+/// The assets of a version, supported or not, on all platforms.
+pub fn version_assets(view: &dyn View, version: &Version) -> Read<HashSet<Digest>> {
+    let versions = vec![(version.clone(), ())];
+    let assets = assets_of_versions(view, &version.account, versions, |(), _| Ok(()))?;
+    Ok(assets.into_iter().map(|(asset, ())| asset).collect())
+}
+
+/// Returns each asset of each version, with a value for the artifact that it belongs to.
+fn assets_of_versions<R, T: Clone>(
     view: &dyn View,
     account: &AccountName,
-    value_of: impl Fn(&SupportedRelease, &Association) -> Read<T>,
+    versions: Vec<(Version, R)>,
+    value_of: impl Fn(&R, &Association) -> Read<T>,
 ) -> Read<Vec<(Digest, T)>> {
     let mut released = Vec::new();
     let mut without_index = Vec::new();
-    for (version, release) in supported_versions(view, account)? {
+    for (version, release) in versions {
         for association in application::artifacts(view, &version)? {
             let Some(asset) = asset_of(view, account, &association.artifact)? else { continue };
             let value = value_of(&release, &association)?;

@@ -1,6 +1,8 @@
 //! The totals and warnings that follow a list of findings.
 
 use super::columns::state_name;
+use crate::commands::decision::names;
+use crate::limits::NAMES_SHOWN;
 use crate::text;
 use crate::ui::Ui;
 use kedge_api::kedge::finding_list::{
@@ -25,6 +27,12 @@ pub(super) fn report(ui: Ui, query: &ListFindingsQuery, page: &FindingPage) {
             "no feed has a record of {id}, so no asset was checked for it; check the ID"
         )),
         Some(_) | None => ui.note(&totals(states, page)),
+    }
+    if let Some(affected) = page.supported_releases.as_ref().filter(|it| it.count > 0) {
+        let first: Vec<String> = affected.releases.iter().map(|it| it.name.clone()).collect();
+        let listed = names(&first, affected.count, NAMES_SHOWN).text;
+        let releases = text::count_u64(affected.count, "supported release");
+        ui.note(&format!("Affects {releases}: {listed} (use --application NAME@VERSION)"));
     }
     if page.superseded_count > 0 {
         let builds = text::count_u64(page.superseded_count, "retired build");

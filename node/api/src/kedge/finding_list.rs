@@ -24,6 +24,8 @@ operations! {
 pub const FINDING_PAGE_DEFAULT: usize = 50;
 /// Maximum number of rows on a page. Each row of an ungrouped list may read one SBOM.
 pub const FINDING_PAGE_MAX: usize = 500;
+/// Maximum number of supported releases that a page names.
+pub const AFFECTED_RELEASES_MAX: usize = 100;
 /// The value of `assignee` that selects the findings without one.
 pub use kedge_model::decision::UNASSIGNED;
 /// The value of `state` that selects every state except `fixed`.
@@ -234,6 +236,30 @@ pub struct FindingPage {
     /// In a search by `vulnerability` or `text`, the number of superseded builds that also match.
     #[serde(default)]
     pub superseded_count: u64,
+    /// In a search by `vulnerability`, the supported application versions that have a matching open or
+    /// accepted finding, on any platform. Omitted if `limit` is 0, or if the caller may not get applications.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub supported_releases: Option<AffectedReleases>,
+}
+
+/// The supported releases that a vulnerability affects.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
+pub struct AffectedReleases {
+    /// Number of releases, including those that are not listed.
+    pub count: u64,
+    /// The first 100 releases, sorted by name.
+    pub releases: Vec<AffectedRelease>,
+}
+
+/// A supported version of an application.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
+pub struct AffectedRelease {
+    /// `NAME@VERSION`, as in the filter `application`.
+    pub name: String,
+    pub application_id: String,
+    pub version_id: String,
 }
 
 /// A change that removes findings.

@@ -1,6 +1,7 @@
 //! The list of findings across all assets of an account.
 
 mod query;
+mod releases;
 
 pub(crate) use query::{Reader, normalize};
 
@@ -89,6 +90,7 @@ pub(crate) async fn page(
         warnings,
         base_images: page.bases.iter().map(|row| to_base(row, list.has_kev_data)).collect(),
         base_image_count: page.base_count,
+        supported_releases: releases::affected(cx, reader, &query).await?,
         superseded_count: superseded_count(cx, reader, query).await?,
         generation: list.generation.unwrap_or_default(),
     })

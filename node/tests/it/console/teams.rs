@@ -2,6 +2,7 @@
 
 use super::findings::{node_with_assets, page};
 use super::{assert_is_page, links};
+use kedge_testkit::image::ImageBuilder;
 use kedge_testkit::node::{Client, TestNode};
 use kedge_testkit::registry::FakeRegistry;
 use reqwest::StatusCode;
@@ -111,4 +112,61 @@ async fn buttons_that_a_role_cannot_use_are_hidden() {
             assert_eq!(answer.text.contains(label), is_shown, "{role}: {label}");
         }
     }
+}
+
+#[tokio::test]
+async fn a_team_member_pins_the_team_image_and_takes_its_alert() {
+    let (node, registry, ann) = node_with_member().await;
+    let alerts = node.admin.until("/kedge/v1/alerts", |list| list["alerts"][0].is_object()).await;
+    let id = alerts["alerts"][0]["id"].as_str().unwrap();
+    let digest = alerts["alerts"][0]["image_digest"].as_str().unwrap();
+
+    let image = format!("/console/images/{digest}");
+    for (action, label, author) in
+        [("pin", ">Pin as current<", json!("ann")), ("unpin", ">Unpin<", json!(null))]
+    {
+        assert!(ann.get(&image).await.text.contains(label), "{label}");
+        let answer = ann.submit(&image, &[("action", action)]).await;
+        assert_eq!(answer.status, StatusCode::SEE_OTHER, "{}", answer.text);
+
+        let build = node.admin.get(&format!("/kedge/v1/images/{digest}/build")).await.json();
+        assert_eq!(build["pin"]["by"], author);
+    }
+
+    let other = ImageBuilder::new().layer(&[("app", b"x")]).build();
+    node.analyze(&registry.push("other/app", "1", &other)).await;
+    let other = format!("/console/images/{}", other.manifest.digest);
+    assert_eq!(ann.submit(&other, &[("action", "pin")]).await.status, StatusCode::NOT_FOUND);
+
+    let dialog = ann.get(&format!("/console/alerts?alert={id}")).await.text;
+    assert!(dialog.contains(">Save</button>"), "{dialog}");
+    let fields = [("action", "save"), ("id", id), ("assignee", "ann")];
+    let answer = ann.submit("/console/alerts", &fields).await;
+    assert_eq!(answer.status, StatusCode::SEE_OTHER, "{}", answer.text);
+    assert_eq!(node.admin.get(&format!("/kedge/v1/alerts/{id}")).await.json()["assignee"], "ann");
+}
+
+#[tokio::test]
+async fn only_users_who_may_see_applications_see_the_affected_releases() {
+    let (node, _registry, ann) = node_with_member().await;
+    let images = node.admin.get("/kedge/v1/images").await.json();
+    let release = json!({"images": [images["images"][0]["image_digest"]]});
+    node.admin.post("/v2/applications", &json!({"name": "<b>store"})).await.ok();
+    let application = node.admin.get("/v2/applications").await.json()[0]["application_id"].clone();
+    let application = format!("applications/{}", application.as_str().unwrap());
+    node.admin
+        .post(&format!("/v2/{application}/versions"), &json!({"version_name": "1"}))
+        .await
+        .ok();
+    node.admin.post(&format!("/kedge/v1/{application}/versions/1/artifacts"), &release).await.ok();
+
+    let path = "/console/vulnerabilities/CVE-2030-0001";
+    let text = page(&node, path).await;
+    assert!(text.contains(">&lt;b&gt;store@1</a>"), "{text}");
+    let link = links(&text).find(|link| link.contains(&application)).unwrap();
+    assert!(page(&node, &link).await.contains("CVE-2030-0001"));
+
+    let answer = ann.get(path).await;
+    assert_is_page(path, &answer);
+    assert!(!answer.text.contains("store@1"), "{}", answer.text);
 }

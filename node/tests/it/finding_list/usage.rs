@@ -1,7 +1,7 @@
 //! Assets in use, and the platforms of releases. The model test covers their findings and alerts.
 
-use super::DJANGO;
 use super::fixture::{Fixture, column, get, post, put, python_image, with_python};
+use super::{DJANGO, REQUESTS};
 use kedge_testkit::image::{Image, ImageBuilder};
 use serde_json::{Value, json};
 
@@ -98,4 +98,82 @@ async fn retention_keeps_and_counts_pinned_and_released_images() {
         assert_eq!(preview["images"][0]["image_digest"], unused);
         assert_eq!(preview["in_use_count"], 2);
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_search_names_a_release_from_the_console_whose_other_platform_is_affected() {
+    let fixture = Fixture::start().await;
+    let admin = &fixture.node.admin;
+    let (name, arm) = push_index(&fixture, DJANGO);
+    fixture.node.analyze(&name).await;
+    add_all_platforms(&fixture, &name, &arm).await;
+
+    post(admin, "/v2/applications", &json!({"name": "shop"})).await;
+    post(admin, "/v2/applications/shop/versions", &json!({"version_name": "1"})).await;
+    let fields = [("action", "put"), ("version", "1"), ("type", "image"), ("artifact", &name)];
+    let added = admin.submit("/console/applications/shop", &fields).await;
+    assert!(added.status.is_redirection(), "{}", added.text);
+
+    // Both the tag and the amd64 image move to another index.
+    let (_, rebuilt) = push_index(&fixture, FIXED_DJANGO);
+    add_all_platforms(&fixture, &name, &rebuilt).await;
+
+    let of_release = fixture.list("application=shop@1&group=finding").await;
+    assert_eq!(column(&of_release, "/asset/id"), [arm.manifest.digest.as_str()]);
+
+    let search = "vulnerability=CVE-2030-0100&state=all";
+    let affected = async || fixture.list(search).await["supported_releases"].clone();
+    assert_eq!(affected().await["releases"][0]["name"], "shop@1");
+
+    let unrelated = fixture.list("vulnerability=CVE-2030-0200").await;
+    assert_eq!(unrelated["supported_releases"]["count"], 0);
+
+    put(admin, &format!("{VERSION}/support"), &json!({"supported": false})).await;
+    assert_eq!(affected().await["count"], 0);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_archive_rule_deletes_no_platform_of_a_release() {
+    let fixture = Fixture::start().await;
+    let admin = &fixture.node.admin;
+    let (name, arm) = push_index(&fixture, DJANGO);
+    let amd = fixture.node.analyze(&name).await["image_digest"].clone();
+    add_all_platforms(&fixture, &name, &arm).await;
+    release(&fixture, &name).await;
+    post(admin, "/v2/archives/images", &json!([amd, arm.manifest.digest])).await;
+
+    let rule = json!({"rule": {"transition": "delete", "analysis_age_days": 0}});
+    let preview = post(admin, "/kedge/v1/archives/preview", &rule).await;
+    assert_eq!(preview["images"], json!([]));
+    assert_eq!(preview["in_use_count"], 2);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_summary_counts_the_assets_of_the_list() {
+    let fixture = Fixture::start().await;
+    let admin = &fixture.node.admin;
+    let pinned = fixture.add_image("web", &python_image(&[DJANGO])).await;
+    let is_blocked = |page: &Value| page["verdicts"]["stop"] == 1;
+    admin.until("/kedge/v1/assets", is_blocked).await;
+    put(admin, &format!("/kedge/v1/images/{pinned}/pin"), &json!({})).await;
+    fixture.add_image("web", &python_image(&[REQUESTS])).await;
+
+    let broken = ImageBuilder::new().layer(&[("app/lib.jar", b"PK\x03\x04 truncated")]);
+    fixture.add_image("broken", &with_python(broken, &[REQUESTS]).build()).await;
+
+    let is_evaluated = |page: &Value| {
+        (0..3).all(|i| page["rows"][i]["verdict_name"].is_string()) && is_blocked(page)
+    };
+    let listed = admin.until("/kedge/v1/assets", is_evaluated).await["verdicts"].clone();
+
+    let summary = get(admin, "/kedge/v1/summary").await;
+    assert_eq!(summary["analysis"]["analyzed"], 3);
+    assert_eq!(
+        summary["verdicts"],
+        json!({"go": listed["go"], "warn": listed["warn"], "stop": 1, "none": 1})
+    );
+    assert_eq!(summary["incomplete_assets"], 1);
+
+    let overview = admin.get("/console/").await.text;
+    assert!(overview.contains("1 asset with an incomplete verdict"), "{overview}");
 }

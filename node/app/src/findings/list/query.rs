@@ -12,6 +12,7 @@ use crate::runtime::inventory::running::{images_running_in, placement};
 use kedge_actors::estate::finding_list::{
     AssetFilter, AssetKind, FindingFilter, FindingQuery, Grouping, Origin, RowOrder, State,
 };
+use kedge_actors::usage::version_assets;
 use kedge_api::kedge::decisions::{SELECTION_ROWS_MAX, Selection};
 use kedge_api::kedge::finding_list as api;
 use kedge_api::kedge::finding_list::{
@@ -22,13 +23,11 @@ use kedge_artifact::advisory::SeverityRank;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::package::PackageKind;
 use kedge_artifact::time::{DAY_MS, Timestamp};
-use kedge_model::asset::StoredAsset;
 use kedge_model::permission::Permission;
 use kedge_model::rejection::{Rejection, RejectionCode};
 use kedge_model::tokens::AccountName;
-use kedge_state::application::{self, ArtifactTarget};
 use kedge_state::row::StateError;
-use kedge_state::triage;
+use kedge_state::{application, triage};
 use std::collections::HashSet;
 use std::sync::Arc;
 
@@ -73,7 +72,7 @@ impl Reader {
     }
 
     /// Requires a permission for all assets that the reader may see.
-    fn allow(&self, cx: &Context, permission: Permission) -> Result<(), AppError> {
+    pub(super) fn allow(&self, cx: &Context, permission: Permission) -> Result<(), AppError> {
         let Some(caller) = &self.caller else { return Ok(()) };
         match (cx.team_limit(caller, permission)?, &self.assets.visible_teams) {
             (None, _) => Ok(()),
@@ -325,17 +324,7 @@ fn application_assets(
             versions
                 .retain(|version| rest.is_empty() || rest.strip_prefix('@') == Some(&version.name));
             let Some(version) = versions.iter().max_by_key(|it| it.created_at) else { continue };
-            let mut assets = HashSet::new();
-            for association in application::artifacts(view, version)? {
-                assets.extend(
-                    match application::resolve_artifact(view, account, &association.artifact)? {
-                        ArtifactTarget::Image(image) => Some(image.digest),
-                        ArtifactTarget::Source(source) => Some(source.digest()),
-                        ArtifactTarget::Missing => None,
-                    },
-                );
-            }
-            return Ok(Some(assets));
+            return version_assets(view, version).map(Some);
         }
         Ok::<_, StateError>(None)
     });
