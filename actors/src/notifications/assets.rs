@@ -1,7 +1,7 @@
 //! Looks up the images that a message is about: their names and findings, and whether they run.
 
-use super::releases;
 use super::running::Running;
+use super::{releases, requests};
 use crate::checks::alerts::Reasons;
 use crate::checks::names::ImageNames;
 use crate::runtime::fault::Fault;
@@ -27,25 +27,26 @@ use std::sync::Arc;
 /// Event types that report a verdict, which may be a failing one.
 const VERDICT_EVENTS: [&str; 2] = [OPENED_EVENT, IMAGE_VERDICT_EVENT];
 
-/// Returns the delivery with its supported releases, and the details of its images. A message is sent
-/// without the parts that cannot be found in time.
+/// Returns the delivery with its supported releases and the risks of its requests, and the details of its images.
+/// A message is sent without the parts that cannot be found in time.
 pub(super) async fn look_up(services: &Services, delivery: &Delivery) -> (Delivery, AssetLookup) {
-    let mut with_releases = delivery.clone();
+    let mut completed = delivery.clone();
     let mut found = AssetLookup::new();
-    let lookups = futures::future::join(
-        releases::add(services, &mut with_releases),
-        fill(services, delivery, &mut found),
-    );
+    let complete = async {
+        releases::add(services, &mut completed).await?;
+        requests::add_risks(services, &mut completed).await
+    };
+    let lookups = futures::future::join(complete, fill(services, delivery, &mut found));
 
     let account = &delivery.account;
     match tokio::time::timeout(ASSET_LOOKUP_TIMEOUT, lookups).await {
         Ok((Ok(()), ())) => {}
         Ok((Err(error), ())) => {
-            tracing::warn!(%account, %error, "failed to look up the releases of a message");
+            tracing::warn!(%account, %error, "failed to look up the releases or requests of a message");
         }
         Err(_) => tracing::warn!(%account, "timed out looking up the assets of a message"),
     }
-    (with_releases, found)
+    (completed, found)
 }
 
 async fn fill(services: &Services, delivery: &Delivery, found: &mut AssetLookup) {

@@ -6,6 +6,7 @@ pub(crate) mod delivery;
 pub(crate) mod new_image;
 pub mod releases;
 pub mod render;
+mod requests;
 pub(crate) mod running;
 pub(crate) mod series;
 

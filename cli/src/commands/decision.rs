@@ -11,9 +11,9 @@ use crate::text;
 use crate::ui::Ui;
 use clap::{ArgGroup, Args, Subcommand};
 use kedge_api::kedge::decisions::{
-    DECISION_PAGE_MAX, Decision, DecisionAction, DecisionStatus, DecisionStep, EditDecision,
-    EditRequest, FindingSummary, GetDecision, ListDecisions, ListDecisionsQuery, ReviewDecision,
-    ReviewRequest, RevokeDecision,
+    DECISION_PAGE_MAX, Decision, DecisionAction, DecisionPreview, DecisionStatus, DecisionStep,
+    EditDecision, EditRequest, FindingSummary, GetDecision, ListDecisions, ListDecisionsQuery,
+    ReviewDecision, ReviewRequest, RevokeDecision,
 };
 use kedge_client::Client;
 
@@ -248,6 +248,54 @@ pub(crate) fn summary_facts(covered: &FindingSummary) -> [(&'static str, Cell); 
     ]
 }
 
+pub(crate) fn severities(preview: &DecisionPreview) -> Cell {
+    let counts = preview.findings;
+    let severities = [
+        (counts.critical, "critical"),
+        (counts.high, "high"),
+        (counts.medium, "medium"),
+        (counts.low, "low"),
+        (counts.negligible, "negligible"),
+        (counts.unknown, "unrated"),
+    ];
+
+    let present = severities.into_iter().filter(|(count, _)| *count > 0);
+    present.map(|(count, name)| format!("{count} {name}")).collect::<Vec<_>>().join(", ").into()
+}
+
+pub(crate) fn exploited(preview: &DecisionPreview) -> Cell {
+    let text = match preview.exploited_count {
+        0 => String::new(),
+        count => format!("{count}: {}", preview.exploited_vulnerabilities.join(", ")),
+    };
+    Cell::toned(text, Tone::Bad)
+}
+
+pub(crate) fn running(preview: &DecisionPreview) -> Cell {
+    let count = preview.running_finding_count.filter(|count| *count > 0);
+    count.map(|count| text::count_u64(count, "finding")).unwrap_or_default().into()
+}
+
+/// Returns the preview of the decision's pending request, if it has one.
+pub(crate) fn request_facts(row: &Decision) -> Vec<(&'static str, Cell)> {
+    let Some(preview) = row.request.as_ref().and_then(|request| request.preview.as_ref()) else {
+        return Vec::new();
+    };
+
+    let covered = &preview.covered;
+    let mut facts = vec![
+        ("covered now", counts(covered).into()),
+        ("assets now", names(&covered.assets, covered.asset_count, NAMES_SHOWN)),
+        ("severities now", severities(preview)),
+        ("exploited now", exploited(preview)),
+        ("running now", running(preview)),
+    ];
+    facts.extend(
+        preview.warnings.iter().map(|it| ("warning", Cell::toned(it.as_str(), Tone::Warn))),
+    );
+    facts
+}
+
 /// Lists the first names of `total`, and counts the rest.
 pub(crate) fn names(first: &[String], total: u64, shown_max: usize) -> Cell {
     let shown = &first[..first.len().min(shown_max)];
@@ -275,6 +323,7 @@ fn facts(row: &Decision) -> Vec<(&'static str, Cell)> {
         ("pending request", optional(request.as_deref())),
     ];
     facts.extend(summary_facts(&row.covered));
+    facts.extend(request_facts(row));
     if let Some(review) = &row.review {
         facts.push(("needs review", Cell::toned(review.summary(), Tone::Bad)));
     }

@@ -1,7 +1,7 @@
 //! `kedgectl waiver`: lists, renews, revokes and approves everything that hides findings.
 
 use crate::Session;
-use crate::commands::decision::{Expiry, note_facts};
+use crate::commands::decision::{Expiry, note_facts, request_facts};
 use crate::commands::finding::filters::{choice, not_blank};
 use crate::exit::{Exit, Failure};
 use crate::output::list::{Column, ListOutput, column, extra, spare, whole, wide};
@@ -10,6 +10,7 @@ use crate::output::table::{Cell, Tone};
 use crate::text;
 use crate::ui::Ui;
 use clap::{Args, Subcommand};
+use kedge_api::kedge::decisions::GetDecision;
 use kedge_api::kedge::waivers::{
     GetWaiver, GetWaiverDocument, ListWaivers, ListWaiversQuery, RenewRequest, RenewWaiver,
     ReviewWaiver, RevokeWaiver, WAIVER_PAGE_MAX, Waiver, WaiverKind, WaiverReview,
@@ -105,7 +106,8 @@ pub(crate) async fn run(session: &Session, command: WaiverCommand) -> Result<Exi
         WaiverCommand::List(args) => list(session, &client, args).await?,
         WaiverCommand::Get(IdArgs { id, output }) => {
             let waiver = client.call(GetWaiver { waiver: id }).await?;
-            output.object(session.out, "Waiver", &waiver, facts(&waiver))?;
+            let facts = facts_with_preview(&client, &waiver).await?;
+            output.object(session.out, "Waiver", &waiver, facts)?;
         }
         WaiverCommand::Document { id } => document(session, &client, id).await?,
         WaiverCommand::Renew(args) => renew(session, &client, args).await?,
@@ -220,7 +222,7 @@ async fn review(
             .hint(format!("read the document with '{command}', which also prints its revision")));
     }
 
-    note_facts(session.ui, &facts(&known));
+    note_facts(session.ui, &facts_with_preview(client, &known).await?);
     let (verb, done) = if approve { ("approve", "approved") } else { ("reject", "rejected") };
     let subject = format!("the request of {} for {}", request.by, known.id);
     session.confirm(&format!("{verb} {subject}?"))?;
@@ -230,6 +232,20 @@ async fn review(
     client.send(ReviewWaiver { waiver: known.id.clone(), body }).await?;
     session.ui.note(&format!("{done} {subject}"));
     Ok(())
+}
+
+/// For a decision that awaits approval, adds the preview that its requester saw.
+async fn facts_with_preview(
+    client: &Client,
+    row: &Waiver,
+) -> Result<Vec<(&'static str, Cell)>, Failure> {
+    let mut facts = facts(row);
+
+    let decision = row.id.strip_prefix("decision:").and_then(|id| id.parse().ok());
+    if let Some(id) = decision.filter(|_| row.request.is_some()) {
+        facts.extend(request_facts(&client.call(GetDecision { id }).await?));
+    }
+    Ok(facts)
 }
 
 fn facts(row: &Waiver) -> Vec<(&'static str, Cell)> {

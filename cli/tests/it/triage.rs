@@ -260,3 +260,21 @@ fn a_team_role_goes_to_a_user_or_a_group() {
     let line = stub.requests().pop().unwrap().line;
     assert!(line.contains("username=ann") && !line.contains("group"), "{line}");
 }
+
+#[test]
+fn an_approver_sees_the_exploited_and_running_findings() {
+    let mut pending = decision("pending", true);
+    pending["request"]["preview"] = json!({"selected": summary(6, 3), "covered": summary(6, 3),
+        "needs_approval": true, "token": "v1,t", "exploited_count": 2,
+        "exploited_vulnerabilities": ["CVE-2030-1000"], "running_finding_count": 4, "warnings": []});
+    let waiver = json!({"id": "decision:7", "kind": "decision", "status": "pending", "subject": "",
+        "effect": "", "scope": "", "author": "ann", "reason": "", "created_at": END, "renewable": true,
+        "request": {"revision": "4", "by": "ann", "description": "", "has_document": false}});
+    let stub = node(&[("GET /kedge/v1/decisions/7", pending), ("GET /kedge/v1/waivers/", waiver)]);
+
+    for line in ["decision approve 7", "waiver approve decision:7"] {
+        let unconfirmed = run(&stub, line);
+        assert!(unconfirmed.stderr.contains("2: CVE-2030-1000"), "{unconfirmed:?}");
+        assert!(unconfirmed.stderr.contains("4 findings"), "{unconfirmed:?}");
+    }
+}

@@ -84,7 +84,7 @@ pub use reader::{AssetReader, AssetRisk, AssetState, Progress};
 pub use record::{Match, Record, State};
 pub use row::FindingRow;
 pub use search::{Occurrence, VulnerabilityQuery, VulnerableImages};
-pub use selection::{FindingTotals, Proposal};
+pub use selection::{FindingTotals, Proposal, RequestedFindings};
 pub use sightings::{FindingSet, Novelty, SightingChanges};
 pub use snapshot::{AssetSnapshot, FingerprintRules};
 pub use teams::{Namespace, Namespaces, TeamReport};

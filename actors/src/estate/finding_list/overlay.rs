@@ -72,6 +72,11 @@ impl Resolved {
         self.sets.iter().any(|set| !set.is_disjoint(assets))
     }
 
+    /// Returns the assets in any of the decision's places.
+    pub(super) fn assets(&self) -> Numbers {
+        self.sets.iter().fold(Numbers::new(), |all, set| all | set)
+    }
+
     fn set_indexes<'a>(&'a self, record: &'a Record) -> impl Iterator<Item = usize> {
         self.coverage.naming(record.identity(), &record.version).map(|subject| subject.set)
     }

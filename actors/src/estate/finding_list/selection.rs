@@ -3,6 +3,7 @@
 use super::cache::Cache;
 use super::candidates::{Candidate, Selector};
 use super::counts::Tally;
+use super::coverage::AssetCoverage;
 use super::details::prefix;
 use super::filter::{AssetFilter, FindingFilter};
 use super::overlay::{Reach, Resolved};
@@ -14,7 +15,7 @@ use crate::checks::decisions::CoverageIndex;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::package::PackageKind;
 use kedge_estate::Numbers;
-use kedge_model::decision::{Coverage, Scope, Subject};
+use kedge_model::decision::{Coverage, Decision, Scope, Subject};
 use kedge_model::evaluation::Action;
 use kedge_model::first_seen::FindingKey;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
@@ -141,10 +142,8 @@ pub(super) fn propose(selector: &Selector<'_>, scope: Scope, closes_findings: bo
     let index = Arc::new(CoverageIndex::new(coverage.clone()));
     let resolved = Resolved::new(&cache.table, scope, index, Reach::AnyName);
     let others = wider.candidates();
-    let covered = others.iter().filter(|it| is_eligible(it) || it.state == State::Open).map(|it| {
-        let sets = resolved.sets_for(&it.entry.record);
-        (it, sets.fold(Numbers::new(), |all, set| all | (it.assets() & set)))
-    });
+    let covered = others.iter().filter(|it| is_eligible(it) || it.state == State::Open);
+    let covered = covered.map(|candidate| (candidate, covered_assets(&resolved, candidate)));
     let closed_count = all - selected.finding_count();
     let mut covered = FindingTotals::new(cache, containers, covered);
     if matches!(scope, Scope::Repository | Scope::Team) {
@@ -161,6 +160,50 @@ pub(super) fn propose(selector: &Selector<'_>, scope: Scope, closes_findings: bo
         omitted_repositories,
         shared_teams: places.shared_teams,
     }
+}
+
+/// The findings that a stored decision covers now, whether or not it is active.
+#[derive(Debug, Clone, Default)]
+pub struct RequestedFindings {
+    /// The findings that are open, or that this decision closes.
+    pub covered: FindingTotals,
+    /// The findings that another decision closes. They would stay closed after its end.
+    pub closed_by_others: FindingTotals,
+    /// The assets in the places of the decision, with or without its findings.
+    pub assets: AssetCoverage,
+}
+
+/// The selector's query must select all states that a decision can cause.
+pub(super) fn requested(
+    selector: &Selector<'_>,
+    decision: &Decision,
+    coverage: Arc<CoverageIndex>,
+) -> RequestedFindings {
+    let cache = selector.cache;
+    let filter = &selector.query.assets;
+    let resolved = Resolved::new(&cache.table, decision.scope, coverage, Reach::AnyName);
+
+    let candidates = selector.candidates();
+    let (covered, closed_by_others): (Vec<_>, Vec<_>) = candidates
+        .iter()
+        .filter(|it| it.is_selected && (it.state == State::Open || it.decision.is_some()))
+        .map(|candidate| (candidate, covered_assets(&resolved, candidate)))
+        .partition(|(candidate, _)| candidate.decision.is_none_or(|it| it.row.id == decision.id));
+
+    RequestedFindings {
+        covered: FindingTotals::new(cache, &filter.containers, covered.into_iter()),
+        closed_by_others: FindingTotals::new(
+            cache,
+            &filter.containers,
+            closed_by_others.into_iter(),
+        ),
+        assets: AssetCoverage::new(cache, filter, &(resolved.assets() & &selector.scope)),
+    }
+}
+
+fn covered_assets(resolved: &Resolved, candidate: &Candidate<'_>) -> Numbers {
+    let sets = resolved.sets_for(&candidate.entry.record);
+    sets.fold(Numbers::new(), |all, set| all | (candidate.assets() & set))
 }
 
 fn coverage<'a>(

@@ -3,7 +3,8 @@
 use super::coverage::AssetCoverage;
 use super::filter::AssetFilter;
 use super::query::FindingQuery;
-use super::selection::{self, Proposal};
+use super::record::State;
+use super::selection::{self, Proposal, RequestedFindings};
 use super::sightings::{self, Clock, CurrentAssets, SightingChanges};
 use super::teams::{TeamReport, Teams};
 use crate::checks::decisions::CoverageIndex;
@@ -15,6 +16,7 @@ use kedge_artifact::time::Timestamp;
 use kedge_model::decision::{Coverage, Decision, Scope};
 use kedge_model::team::TeamRule;
 use kedge_model::tokens::AccountName;
+use std::collections::HashSet;
 use std::sync::Arc;
 use tokio::time::Instant;
 
@@ -36,6 +38,32 @@ impl Estate {
             let selector = super::Selector::new(&cache, &query, titled);
             let coverage = AssetCoverage::new(&cache, &query.assets, &selector.scope);
             Ok((selection::propose(&selector, scope, closes_findings), coverage))
+        })
+        .await
+    }
+
+    /// Returns what a decision covers now in the selected assets, or would cover once it is approved.
+    pub async fn requested_findings(
+        &self,
+        decision: &Decision,
+        mut assets: AssetFilter,
+    ) -> Result<RequestedFindings, Fault> {
+        let coverage = Arc::new(self.load_coverage(decision).await?);
+        if decision.scope == Scope::Asset {
+            // The requester can select assets that are not current.
+            assets.include_older = true;
+            assets.among = Some(coverage.places.keys().filter_map(|it| it.parse().ok()).collect());
+        }
+
+        let mut query = FindingQuery { assets, ..FindingQuery::default() };
+        query.findings.states = vec![State::Open, State::Accepted, State::NotAffected];
+        let until = self.indexer.prepare_query(Some(&decision.account)).await?;
+        let (cache, _) = self.updated(&decision.account, &query.assets, until).await?;
+
+        let decision = decision.clone();
+        off_thread(move || {
+            let selector = super::Selector::new(&cache, &query, HashSet::new());
+            Ok(selection::requested(&selector, &decision, coverage))
         })
         .await
     }

@@ -4,7 +4,6 @@ use super::cache::Cache;
 use super::candidates::{Candidate, Selector};
 use super::coverage::AssetCoverage;
 use super::filter::{AssetFilter, FindingFilter};
-use super::overlay::{Reach, Resolved};
 use super::query::FindingQuery;
 use super::record::{Record, Source, State};
 use super::sightings::{FindingSet, SightingChanges};
@@ -16,7 +15,6 @@ use crate::runtime::shared::Shared;
 use kedge_artifact::attestation::Kind;
 use kedge_artifact::digest::Digest;
 use kedge_estate::Numbers;
-use kedge_model::decision::Decision;
 use kedge_model::tokens::AccountName;
 use kedge_model::vex::VexDocument;
 use kedge_model::waiver::{Cause, FactChange, WaiverId};
@@ -180,35 +178,6 @@ impl Estate {
                 }
             }
             Ok((result, AssetCoverage::new(&cache, &query.assets, &selector.scope)))
-        })
-        .await
-    }
-
-    /// Counts the selected open findings that a decision would hide if it were active.
-    pub async fn covered_findings(
-        &self,
-        account: &AccountName,
-        query: FindingQuery,
-        decision: &Decision,
-    ) -> Result<Hidden, Fault> {
-        let coverage = Arc::new(self.load_coverage(decision).await?);
-        let scope = decision.scope;
-        let until = self.indexer.prepare_query(Some(account)).await?;
-        let (cache, _) = self.updated(account, &query.assets, until).await?;
-
-        off_thread(move || {
-            let resolved = Resolved::new(&cache.table, scope, coverage, Reach::AnyName);
-            let selector = Selector::new(&cache, &query, HashSet::new());
-
-            let mut hidden = Hidden::default();
-            for candidate in selector.candidates().iter().filter(|it| it.is_selected) {
-                let entry = candidate.entry;
-                let sets = resolved.sets_for(&entry.record);
-                let covered =
-                    sets.fold(Numbers::new(), |all, set| all | (candidate.assets() & set));
-                hidden.add(&entry.record, entry.count_in(&covered));
-            }
-            Ok(hidden)
         })
         .await
     }

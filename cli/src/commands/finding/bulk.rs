@@ -215,41 +215,19 @@ fn preview_facts(
 ) -> Vec<(&'static str, Cell)> {
     let mut facts = vec![("selected", counts(&preview.selected).into())];
     facts.extend(summary_facts(&preview.covered));
-    facts.extend(risk_facts(preview));
     facts.extend([
+        ("severities", decision::severities(preview)),
+        ("exploited", decision::exploited(preview)),
+        ("running", decision::running(preview)),
+        (
+            "repositories",
+            decision::names(&preview.repositories, preview.repository_count, usize::MAX),
+        ),
         ("scope", scope.as_str().into()),
         ("expires", expires.0.as_deref().unwrap_or("never").into()),
         ("approval", if preview.needs_approval { "required from another user" } else { "" }.into()),
     ]);
     facts
-}
-
-fn risk_facts(preview: &DecisionPreview) -> [(&'static str, Cell); 4] {
-    let counts = preview.findings;
-    let severities = [
-        (counts.critical, "critical"),
-        (counts.high, "high"),
-        (counts.medium, "medium"),
-        (counts.low, "low"),
-        (counts.negligible, "negligible"),
-        (counts.unknown, "unrated"),
-    ];
-    let severities = severities.into_iter().filter(|(count, _)| *count > 0);
-    let severities: Vec<String> = severities.map(|(it, name)| format!("{it} {name}")).collect();
-
-    let exploited = match preview.exploited_count {
-        0 => String::new(),
-        count => format!("{count}: {}", preview.exploited_vulnerabilities.join(", ")),
-    };
-    let running = preview.running_finding_count.filter(|count| *count > 0);
-    let running = running.map(|count| text::count_u64(count, "finding")).unwrap_or_default();
-    let repositories = decision::names(&preview.repositories, preview.repository_count, usize::MAX);
-    [
-        ("severities", severities.join(", ").into()),
-        ("exploited", Cell::toned(exploited, Tone::Bad)),
-        ("running", running.into()),
-        ("repositories", repositories),
-    ]
 }
 
 fn question(action: DecisionAction, detail: &str, preview: &DecisionPreview) -> String {

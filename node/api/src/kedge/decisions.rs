@@ -337,6 +337,10 @@ pub struct PendingRequest {
     /// Omitted if the decision would never expire.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires_at: Option<Timestamp>,
+    /// The requester's preview, with the present findings. All covered findings count as selected. Present
+    /// only if one decision is requested, by a user who may list images.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub preview: Option<DecisionPreview>,
 }
 
 /// A step in the history of a decision.

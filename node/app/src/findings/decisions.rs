@@ -13,7 +13,7 @@ use crate::handler::{Handlers, time, unknown};
 use crate::identity::Identity;
 use crate::limits::NOTICE_ASSETS_MAX;
 use convert::{describe, summarize, to_action, to_status};
-use draft::{Draft, draft, preview_decision};
+use draft::{Draft, draft, preview_decision, preview_request};
 use kedge_api::kedge::decisions as api;
 use kedge_api::kedge::decisions::{
     CreateDecision, DECISION_PAGE_DEFAULT, DECISION_PAGE_MAX, DecisionAction, DecisionStatus,
@@ -218,7 +218,12 @@ async fn get_decision(
         Some(_) => Vec::new(),
         None => cx.system().matcher().covered_repositories(&row).await?,
     };
-    Ok(api::Decision { repositories, ..describe(cx, row)? })
+
+    let mut decision = describe(cx, row.clone())?;
+    if let Some(request) = &mut decision.request {
+        request.preview = preview_request(cx, caller, &row, &repositories).await?;
+    }
+    Ok(api::Decision { repositories, ..decision })
 }
 
 async fn edit_decision(

@@ -128,6 +128,8 @@ async fn a_request_waits_for_another_user() {
     assert!(list.contains("Pending approval <small>1<") && !list.contains("hidden:"), "{list}");
     let decision = page(&node, "/console/decisions/1").await;
     assert!(decision.contains("Another user must approve"), "{decision}");
+    assert!(decision.contains("known exploited or malicious:</b> CVE-2030-0001"), "{decision}");
+    assert!(decision.contains("<dt>Severities</dt>"), "{decision}");
 }
 
 #[tokio::test]

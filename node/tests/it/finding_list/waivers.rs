@@ -4,6 +4,7 @@ use super::fixture::{Fixture, KEV, delete, get, post, put, python_image, text};
 use super::triage::accept;
 use super::{DJANGO, FLASK, REQUESTS};
 use crate::imports::send;
+use crate::notifications::receiver;
 use kedge_state::{View, first_seen};
 use kedge_testkit::node::Client;
 use reqwest::StatusCode;
@@ -244,4 +245,44 @@ async fn a_developer_adds_only_images_of_their_team_and_cannot_take_one_over() {
         let response = developer.get(&format!("/console{page}")).await;
         assert_eq!(response.status, StatusCode::OK, "{page}: {}", response.text);
     }
+}
+
+#[tokio::test]
+async fn the_approver_sees_the_preview_of_the_requester() {
+    let fixture = Fixture::start().await;
+    let admin = &fixture.node.admin;
+    let running = fixture.add_image("shop/web", &python_image(&[DJANGO, FLASK])).await;
+    fixture.add_image("shop/api", &python_image(&[FLASK])).await;
+    fixture.add_image("shop/old", &python_image(&[FLASK, REQUESTS])).await;
+    fixture.report_running("prod", "shop", &[&running]).await;
+    fixture.decide(&accept("repository=shop/old", "repository")).await;
+    fixture.require_approval().await;
+
+    let (url, mut chat) = receiver(&[200]).await;
+    let endpoint = json!({"kind": "slack", "configuration": {"url": url},
+        "selectors": [{"type": "user.decision.requested"}], "pace": {"every": "event"}});
+    post(admin, "/kedge/v1/notifications/endpoints", &endpoint).await;
+
+    let request = json!({"selection": {"filter": "package=flask&repository=shop/web"},
+        "action": "accept", "scope": "account"});
+    let preview = post(admin, "/kedge/v1/decisions/preview", &request).await;
+    let id =
+        fixture.decide(&accept("package=flask&repository=shop/web", "account")).await["id"].clone();
+
+    let lead = fixture.add_user("admin", "lead", "full-control").await;
+    let decision = get(&lead, &format!("/kedge/v1/decisions/{id}")).await;
+    let reviewed = &decision["request"]["preview"];
+    assert_eq!(reviewed["exploited_count"], 2);
+    assert_eq!(reviewed["running_finding_count"], 1);
+    assert!(reviewed["warnings"].to_string().contains("another decision closes"), "{reviewed}");
+
+    for name in
+        ["covered", "findings", "exploited_vulnerabilities", "container_count", "repositories"]
+    {
+        assert_eq!(reviewed[name], preview[name], "{name}");
+    }
+
+    let message = chat.recv().await.unwrap().1.to_string();
+    assert!(message.contains("exploited: 2 findings (CVE-2030-0200)"), "{message}");
+    assert!(message.contains("running: "), "{message}");
 }

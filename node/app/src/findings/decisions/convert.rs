@@ -94,6 +94,7 @@ fn to_decision(row: Decision, now: Timestamp) -> api::Decision {
             by: request.by,
             reason: request.terms.reason,
             expires_at: request.terms.expires_at,
+            preview: None,
         }),
         created_by: row.created_by,
         created_at: row.created_at,

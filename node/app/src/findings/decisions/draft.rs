@@ -1,4 +1,4 @@
-//! Determines what a decision would cover, for its preview and its creation.
+//! Determines what a decision would cover, for its preview, its creation and its approval.
 
 use super::convert::{from_scope, summarize, to_summary};
 use super::token;
@@ -8,10 +8,12 @@ use crate::error::AppError;
 use crate::findings::list::{Reader, coverage_warnings, to_finding_counts};
 use crate::identity::Identity;
 use crate::limits::PREVIEW_REPOSITORIES_MAX;
-use kedge_actors::estate::finding_list::{FindingQuery, Proposal, State};
+use kedge_actors::estate::finding_list::{
+    AssetFilter, FindingQuery, FindingTotals, Proposal, State,
+};
 use kedge_api::kedge::decisions as api;
 use kedge_api::kedge::decisions::{DecisionAction, PreviewDecision};
-use kedge_model::decision::Scope;
+use kedge_model::decision::{Decision, Scope};
 use kedge_model::limits::DECISION_NAMES_MAX;
 use kedge_model::permission::Permission;
 use kedge_model::team::NO_TEAM;
@@ -146,12 +148,59 @@ pub(super) async fn preview_decision(
     let settings = cx.handle().read(|view| triage::settings(view, &caller.account))?;
     let needs_approval = settings.requires_approval && closes_findings(body.action);
     let Draft { query, proposal, warnings, .. } = draft(cx, caller, body).await?;
-    let has_inventory = !query.assets.containers.is_empty();
+
+    let preview = to_preview(cx, &query.assets, &proposal.selected, &proposal.covered).await;
+    Ok(api::DecisionPreview { needs_approval, warnings, ..preview })
+}
+
+/// Repeats the preview for the approver. `repositories` replaces those of the covered assets, unless it is
+/// empty. Returns `None` if the caller may not list findings.
+pub(super) async fn preview_request(
+    cx: &Context,
+    caller: &Identity,
+    decision: &Decision,
+    repositories: &[String],
+) -> Result<Option<api::DecisionPreview>, AppError> {
+    if cx.team_limit(caller, Permission::ListImages).is_err() {
+        return Ok(None);
+    }
+
+    let assets = Reader::of_caller(cx, caller).await?.assets;
+    let mut findings = cx.system().estate().requested_findings(decision, assets.clone()).await?;
+    if !repositories.is_empty() {
+        findings.covered.repositories = repositories.iter().cloned().collect();
+    }
+
+    let mut warnings = match findings.assets.assets {
+        0 => vec!["This decision covers no current asset.".to_owned()],
+        _ => coverage_warnings(&findings.assets),
+    };
+    let closed = &findings.closed_by_others;
+    if closed.finding_count() > 0 {
+        warnings.push(format!(
+            "Not included: {} of the covered findings, which another decision closes now. Known \
+             exploited or malicious among them: {}.",
+            closed.finding_count(),
+            closed.attacked_count
+        ));
+    }
+
+    let preview = to_preview(cx, &assets, &findings.covered, &findings.covered).await;
+    Ok(Some(api::DecisionPreview { needs_approval: true, warnings, ..preview }))
+}
+
+/// Leaves `needs_approval` and `warnings` to the caller.
+async fn to_preview(
+    cx: &Context,
+    assets: &AssetFilter,
+    selected: &FindingTotals,
+    covered: &FindingTotals,
+) -> api::DecisionPreview {
+    let has_inventory = !assets.containers.is_empty();
     let has_kev_data = cx.system().feeds().require_kev_data().await.is_ok();
 
-    let covered = &proposal.covered;
-    Ok(api::DecisionPreview {
-        selected: to_summary(summarize(&proposal.selected, 0)),
+    api::DecisionPreview {
+        selected: to_summary(summarize(selected, 0)),
         covered: to_summary(summarize(covered, 0)),
         running_asset_count: has_inventory.then_some(covered.running_count),
         container_count: has_inventory.then_some(covered.container_count),
@@ -167,8 +216,8 @@ pub(super) async fn preview_decision(
         running_finding_count: has_inventory.then_some(covered.running_finding_count),
         repositories: covered.repositories.iter().take(PREVIEW_REPOSITORIES_MAX).cloned().collect(),
         repository_count: covered.repositories.len() as u64,
-        needs_approval,
-        warnings,
-        token: token::of(&proposal.selected.vulnerabilities),
-    })
+        needs_approval: false,
+        warnings: Vec::new(),
+        token: token::of(&selected.vulnerabilities),
+    }
 }

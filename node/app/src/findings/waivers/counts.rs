@@ -47,7 +47,12 @@ pub(super) async fn add(
                 estate.corrected_findings(account, query.assets.clone(), it, deadline).await?
             }
             (Source::Decision(decision), WaiverStatus::Pending) => {
-                Some(estate.covered_findings(account, query.clone(), decision).await?)
+                let covered =
+                    estate.requested_findings(decision, query.assets.clone()).await?.covered;
+                Some(Hidden {
+                    finding_count: covered.finding_count(),
+                    attacked_count: covered.attacked_count,
+                })
             }
             (Source::HeldVex(it), _) => {
                 estate.findings_in_document(account, query.clone(), it, deadline).await?
