@@ -1,5 +1,5 @@
-//! Selects and deletes old sources, application versions and expired exceptions. Supported versions and
-//! their sources are always kept.
+//! Selects and deletes old sources, application versions and expired exceptions. A version whose
+//! support was confirmed is always kept, with its sources.
 
 use super::Archives;
 use crate::estate::finding_list::current_sources;
@@ -26,6 +26,8 @@ pub struct Expirations {
     pub objects: Selected,
     /// Number of further objects that are kept, because they are supported versions or belong to one.
     pub in_use_count: u64,
+    /// Number of versions to delete that are supported by default.
+    pub supported_count: u64,
 }
 
 /// The IDs of the sources in the versions that remain.
@@ -51,11 +53,13 @@ fn add_old_versions(
     for owner in application::list(view, account)? {
         let mut versions = application::versions(view, account, &owner.id)?;
         for version in split_off_oldest(&mut versions, kept, |it| it.last_updated) {
-            if build::is_supported(view, &version)? {
+            if build::has_confirmed_support(view, &version)? {
                 expirations.in_use_count += 1;
                 remaining.push(version);
                 continue;
             }
+
+            expirations.supported_count += u64::from(build::is_supported(view, &version)?);
 
             let Version { application, id, name, last_updated, .. } = version;
             let name = format!("{}@{name}", owner.name);

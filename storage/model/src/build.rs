@@ -85,11 +85,30 @@ pub struct Pin {
     pub at: Timestamp,
 }
 
-/// Records that an application version is no longer supported, and no longer keeps its images
-/// current.
+/// Records that a user has confirmed or ended the support of an application version. A version without
+/// this row is supported.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Support {
+    pub at: Timestamp,
+    pub is_supported: bool,
+}
+
+/// [`Support`] before [`crate::retention::SUPPORT_LEVEL`], which recorded only its end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EndOfSupport {
     pub at: Timestamp,
+}
+
+impl From<EndOfSupport> for Support {
+    fn from(EndOfSupport { at }: EndOfSupport) -> Self {
+        Self { at, is_supported: false }
+    }
+}
+
+impl From<&Support> for EndOfSupport {
+    fn from(support: &Support) -> Self {
+        Self { at: support.at }
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

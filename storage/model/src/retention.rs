@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 /// The first cluster version that supports these commands.
 pub const LEVEL: u32 = 15;
-/// The first cluster version in which resuming the support of a version changes the [`Basis`].
+/// The first cluster version in which retention keeps a version whose support was confirmed.
 pub const SUPPORT_LEVEL: u32 = 24;
 
 /// A value of 0, which is the default, keeps everything.

@@ -8,7 +8,7 @@ use kedge_artifact::time::Timestamp;
 use kedge_model::application::Version;
 use kedge_model::build::{
     Activity, Answer, Change, EndOfSupport, INACTIVE_LEVEL, Inactivity, LEVEL, Pin, Replacement,
-    Settings, SettingsV1, Supersession,
+    Settings, SettingsV1, Supersession, Support,
 };
 use kedge_model::event::Event;
 use kedge_model::image::{Image, ImageTag};
@@ -16,6 +16,7 @@ use kedge_model::limits::{BUILDS_MARKED_MAX, MINOR_LINE_PATTERNS_MAX};
 use kedge_model::message;
 use kedge_model::permission::Permission;
 use kedge_model::rejection::RejectionCode;
+use kedge_model::retention::SUPPORT_LEVEL;
 use kedge_model::subscription::SubscriptionTarget;
 use kedge_model::tokens::AccountName;
 use kedge_storage::keyspaces::{Key, Keyspace};
@@ -25,7 +26,7 @@ rows! {
     Settings => BuildSettings, 2, "build settings", [], earlier [1: SettingsV1 => INACTIVE_LEVEL];
     Supersession => Supersessions, 1, "supersession", [];
     Pin => Pins, 1, "pin", [];
-    EndOfSupport => EndsOfSupport, 1, "end of support", [];
+    Support => EndsOfSupport, 2, "end of support", [], earlier [1: EndOfSupport => SUPPORT_LEVEL];
     Inactivity => InactiveBuilds, 1, "inactive build", [];
     Activity => BuildActivities, 1, "build activity", [];
 }
@@ -100,8 +101,17 @@ pub fn pins(view: &dyn View, account: &AccountName) -> Read<Vec<Pin>> {
 }
 
 pub fn is_supported(view: &dyn View, version: &Version) -> Read<bool> {
-    let key = ends_of_support(&version.account, &version.application).text(&version.id);
-    Ok(row::get::<EndOfSupport>(view, key)?.is_none())
+    Ok(support(view, version)?.is_none_or(|support| support.is_supported))
+}
+
+/// Returns true if a user has marked the version as supported. Every new version is supported by default,
+/// even in a pipeline that creates one for each build.
+pub fn has_confirmed_support(view: &dyn View, version: &Version) -> Read<bool> {
+    Ok(support(view, version)?.is_some_and(|support| support.is_supported))
+}
+
+fn support(view: &dyn View, version: &Version) -> Read<Option<Support>> {
+    row::get(view, ends_of_support(&version.account, &version.application).text(&version.id))
 }
 
 pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> {
@@ -126,14 +136,15 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
             application::existing_version(work, account, application, version)?;
 
             let key = ends_of_support(account, application).text(version);
-            if *is_supported {
+            if *is_supported && !work.knows(SUPPORT_LEVEL) {
                 row::delete(&mut work.txn, key)?;
-                if work.knows(kedge_model::retention::SUPPORT_LEVEL) {
-                    crate::retention::note_reference(work, account)?;
-                }
             } else {
-                let end = EndOfSupport { at: work.at() };
-                row::put(&mut work.txn, key, &end)?;
+                let support = Support { at: work.at(), is_supported: *is_supported };
+                row::put(&mut work.txn, key, &support)?;
+            }
+
+            if *is_supported && work.knows(SUPPORT_LEVEL) {
+                crate::retention::note_reference(work, account)?;
             }
         }
         Change::Mark { account, superseded, current } => {

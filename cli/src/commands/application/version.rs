@@ -41,7 +41,7 @@ pub(crate) enum VersionCommand {
         #[arg(long, value_name = "NAME")]
         name: String,
     },
-    /// Mark a version as supported, so that its images stay current; new versions are supported
+    /// Mark a version as supported, so that its images stay current and retention keeps it
     Support {
         /// Application and version, by name or ID
         #[arg(value_name = "APPLICATION@VERSION")]

@@ -16,7 +16,7 @@ pub(crate) struct RetentionArgs {
     /// Keep this many revisions of each source repository or uploaded SBOM; 0 keeps all
     #[arg(long, value_name = "COUNT")]
     source_revisions: Option<u32>,
-    /// Keep this many versions of each application, and all supported ones; 0 keeps all
+    /// Keep this many versions of each application, and those marked as supported; 0 keeps all
     #[arg(long, value_name = "COUNT")]
     application_versions: Option<u32>,
     /// Delete exceptions this many days after they expire; 0 keeps all
@@ -50,6 +50,14 @@ pub(super) async fn run(
                 "{} would be kept for a supported release; to end its support, run 'kedgectl \
                  application version support NAME@VERSION --end'",
                 text::count_u64(preview.in_use_count, "older object")
+            ));
+        }
+
+        if preview.supported_count > 0 {
+            session.ui.note(&format!(
+                "{} would be deleted before the end of support; to keep one, run 'kedgectl application \
+                 version support NAME@VERSION'",
+                text::count_u64(preview.supported_count, "version")
             ));
         }
 

@@ -30,7 +30,7 @@ operations! {
 pub struct LifecycleRetention {
     /// Revisions to keep of each source repository or uploaded SBOM.
     pub source_revisions: u32,
-    /// Versions to keep of each application. Supported versions are always kept.
+    /// Versions to keep of each application. Versions that were marked as supported are always kept.
     pub application_versions: u32,
     /// Days to keep an exception after it has expired.
     pub expired_exception_days: u32,
@@ -47,6 +47,9 @@ pub struct RetentionPreview {
     /// Number of further objects that are kept, because they are supported versions or belong to one.
     #[serde(default)]
     pub in_use_count: u64,
+    /// Number of versions to delete that are supported by default. Their images stop being in use.
+    #[serde(default)]
+    pub supported_count: u64,
 }
 
 /// An object that is beyond its retention.

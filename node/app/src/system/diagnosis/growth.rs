@@ -4,10 +4,9 @@ use super::{Finding, Level};
 use crate::limits::{FORECAST_DAYS, GROWTH_DAYS};
 use kedge_artifact::time::{DAY_MS, Timestamp};
 use kedge_cluster::Handle;
-use kedge_model::application::Version;
 use kedge_model::limits::{APPLICATION_VERSIONS_MAX, EXCEPTIONS_MAX, SOURCES_MAX};
 use kedge_state::row::StateError;
-use kedge_state::{View, account, application, build, exception, retention, source};
+use kedge_state::{account, application, exception, retention, source};
 
 const CHECK: &str = "limits";
 
@@ -16,14 +15,12 @@ struct Limit {
     max: usize,
     /// The flag of the retention setting, and its value.
     retention: (&'static str, u32),
-    /// Completes the advice.
-    condition: &'static str,
 }
 
 impl Limit {
     /// `created` has the creation time of each object.
     fn check(&self, owner: &str, created: Vec<Timestamp>, now: Timestamp) -> Option<Finding> {
-        let Self { noun, max, retention: (flag, kept), condition } = *self;
+        let Self { noun, max, retention: (flag, kept) } = *self;
         let (count, since) = (created.len(), now.plus_ms(-GROWTH_DAYS * DAY_MS));
         let recent = created.into_iter().filter(|at| *at > since).count();
         let room = max.saturating_sub(count);
@@ -36,8 +33,7 @@ impl Limit {
             None if room < max / 10 => (Level::Warn, String::new()),
             None => return None,
         };
-        let advice =
-            format!("delete old {noun}, or run: kedgectl lifecycle retention {flag} N{condition}");
+        let advice = format!("delete old {noun}, or run: kedgectl lifecycle retention {flag} N");
         Some(Finding::new(
             level,
             CHECK,
@@ -47,25 +43,10 @@ impl Limit {
     }
 }
 
-/// Retention keeps supported versions, so it does not limit the growth if there are more of them than it keeps.
-fn version_limit(view: &dyn View, versions: &[Version], kept: u32) -> Result<Limit, StateError> {
-    let mut supported_count = 0;
-    for version in versions {
-        supported_count += u32::from(build::is_supported(view, version)?);
-    }
-
-    Ok(Limit {
-        noun: "versions",
-        max: APPLICATION_VERSIONS_MAX,
-        retention: ("--application-versions", if supported_count > kept { 0 } else { kept }),
-        condition: " (it deletes only versions whose support has ended)",
-    })
-}
-
 /// Reads all sources, so it blocks.
 pub(super) fn check(handle: &Handle, now: Timestamp) -> Result<Vec<Finding>, StateError> {
     let kept = handle.read(retention::settings)?;
-    let limit = |noun, max, flag, kept| Limit { noun, max, retention: (flag, kept), condition: "" };
+    let limit = |noun, max, flag, kept| Limit { noun, max, retention: (flag, kept) };
     let sources =
         limit("sources", SOURCES_MAX as usize, "--source-revisions", kept.source_revisions);
     let exceptions = limit(
@@ -73,6 +54,12 @@ pub(super) fn check(handle: &Handle, now: Timestamp) -> Result<Vec<Finding>, Sta
         EXCEPTIONS_MAX,
         "--expired-exception-days",
         kept.expired_exception_days,
+    );
+    let versions = limit(
+        "versions",
+        APPLICATION_VERSIONS_MAX,
+        "--application-versions",
+        kept.application_versions,
     );
     let mut findings = Vec::new();
     for account in handle.read(account::list)?.into_iter().map(|it| it.name) {
@@ -92,8 +79,6 @@ pub(super) fn check(handle: &Handle, now: Timestamp) -> Result<Vec<Finding>, Sta
         for one in handle.read(|view| application::list(view, &account))? {
             let all = handle.read(|view| application::versions(view, &account, &one.id))?;
             let owner = format!("application {} of {owner}", one.name);
-            let versions =
-                handle.read(|view| version_limit(view, &all, kept.application_versions))?;
             findings.extend(versions.check(
                 &owner,
                 all.iter().map(|it| it.created_at).collect(),
@@ -121,8 +106,7 @@ mod tests {
             (460, 0, 0, Some("460 of 500 versions")),
             (500, 0, 0, Some("500 of 500 versions, so new ones are rejected")),
         ] {
-            let limit =
-                Limit { noun: "versions", max: 500, retention: ("--flag", kept), condition: "" };
+            let limit = Limit { noun: "versions", max: 500, retention: ("--flag", kept) };
             let created = [vec![Timestamp(0); old], vec![now; recent]].concat();
             let message = limit.check("shop", created, now).map(|it| it.message);
             assert_eq!(message, expected.map(|it| format!("shop has {it}")));
