@@ -14,6 +14,8 @@ use serde::{Deserialize, Serialize};
 pub const LEVEL: u32 = 8;
 /// The first cluster version with [`Series`], and with alerts for the earlier images of a tag.
 pub const SERIES_LEVEL: u32 = 23;
+/// The first cluster version in which an alert that closes says that the new verdict is incomplete.
+pub const INCOMPLETE_LEVEL: u32 = 24;
 
 pub const OPENED_EVENT: &str = "user.alert.opened";
 pub const CLOSED_EVENT: &str = "user.alert.closed";

@@ -8,8 +8,7 @@ mod bases;
 pub mod series;
 mod status;
 
-pub(crate) use status::newest_push;
-pub use status::{TagStatus, tag_status, unused_tags};
+pub use status::{TagStatus, newest_push, tag_status, unused_tags};
 
 use crate::apply::{Result, Work, reject};
 use crate::event::{self, Draft};
@@ -18,8 +17,8 @@ use crate::row::{self, StateError, rows};
 use crate::{image, notification, refresh, team_role};
 use kedge_artifact::digest::Digest;
 use kedge_model::alert::{
-    Alert, Answer, CLOSED_EVENT, Change, Closed, Edit, LEVEL, OPENED_EVENT, PendingAlert,
-    SERIES_LEVEL, Series, SeriesId, UnusedTag,
+    Alert, Answer, CLOSED_EVENT, Change, Closed, Edit, INCOMPLETE_LEVEL, LEVEL, OPENED_EVENT,
+    PendingAlert, SERIES_LEVEL, Series, SeriesId, UnusedTag,
 };
 use kedge_model::evaluation::{Action, Evaluation};
 use kedge_model::event::EventLevel;
@@ -175,7 +174,17 @@ fn settle(work: &mut Work<'_, '_>, account: &AccountName, tag: &str, policy: &st
         (TagStatus::Fails(verdict), Some(alert)) => {
             return update_from_verdict(work, alert, &verdict);
         }
-        (TagStatus::Passes, known) => known.map(|alert| (alert, PASSES.to_owned())),
+        (TagStatus::Passes, None) => None,
+        (TagStatus::Passes, Some(alert)) => {
+            let is_incomplete =
+                work.knows(INCOMPLETE_LEVEL) && status::has_gaps(&work.txn, account, tag, policy)?;
+            let reason = if is_incomplete {
+                message::alert_verdict_incomplete().to_string()
+            } else {
+                PASSES.to_owned()
+            };
+            Some((alert, reason))
+        }
         (TagStatus::Gone(reason), known) => known.map(|alert| (alert, reason)),
     };
     row::delete(&mut work.txn, place)?;

@@ -17,11 +17,20 @@ use kedge_model::message;
 use kedge_model::rejection::RejectionCode;
 use kedge_model::subscription::SubscriptionKind;
 use kedge_model::tokens::{AccountName, Epoch, JobId};
+use kedge_model::verdict::VerdictStatus;
 use kedge_storage::kv::{View, prefix_end};
 
 type Read<T> = std::result::Result<T, StateError>;
 
 pub(crate) fn record(work: &mut Work<'_, '_>, evaluation: &Evaluation) -> Result<Response> {
+    record_with_status(work, evaluation, None)
+}
+
+pub(crate) fn record_with_status(
+    work: &mut Work<'_, '_>,
+    evaluation: &Evaluation,
+    status: Option<&VerdictStatus>,
+) -> Result<Response> {
     let account = &evaluation.account;
     let Some(image) = row::get::<Image>(&work.txn, at::image(account, &evaluation.digest))? else {
         return reject(RejectionCode::ImageNotFound, message::image_deleted_during_job());
@@ -33,6 +42,10 @@ pub(crate) fn record(work: &mut Work<'_, '_>, evaluation: &Evaluation) -> Result
     row::put(&mut work.txn, prefix.clone().newest_first(number), evaluation)?;
     retention::prune(work, &prefix)?;
     verdict::forget(work, evaluation)?;
+    if let Some(status) = status {
+        verdict::put_for_alerts(work, evaluation, status)?;
+    }
+
     let changed = Event::ImageChanged { account: account.clone(), digest: evaluation.digest };
     work.announce(changed);
     alert::on_evaluation(work, evaluation)?;

@@ -97,12 +97,27 @@ fn store(work: &mut Work<'_, '_>, update: &VerdictUpdate, status: &VerdictStatus
     match latest.filter(|latest| latest.has_same_outcome(&update.evaluation)) {
         Some(latest) => {
             work.announce(Event::ImageChanged { account: account.clone(), digest: *digest });
+            put_for_alerts(work, &latest, status)?;
+
             // The policy may have been activated, or the tag may have returned to this image.
             alert::on_evaluation(work, &latest)?;
         }
-        None => drop(evaluation::record(work, &update.evaluation)?),
+        None => drop(evaluation::record_with_status(work, &update.evaluation, Some(status))?),
     }
     Ok(row::put(&mut work.txn, key(account, digest, policy, tag), status)?)
+}
+
+/// Stores a status before the alerts are updated, so that an alert that closes can mention its gaps.
+pub(crate) fn put_for_alerts(
+    work: &mut Work<'_, '_>,
+    verdict: &Evaluation,
+    status: &VerdictStatus,
+) -> Read<()> {
+    let Evaluation { account, digest, tag, policy, .. } = verdict;
+    if work.knows(kedge_model::alert::INCOMPLETE_LEVEL) {
+        row::put(&mut work.txn, key(account, digest, policy, tag), status)?;
+    }
+    Ok(())
 }
 
 /// Deletes the status that a new history entry replaces.

@@ -5,6 +5,8 @@ messages! {
 
     alert_opened() = "tag failed the active policy";
     alert_closed() = "alert closed";
+    alert_verdict_incomplete() =
+        "the newest verdict no longer fails, but it is incomplete, so the cause may remain";
 
     analysis_completed() = "image analysis completed";
 

@@ -2,7 +2,7 @@
 
 use super::{Read, bounded, of_tag, settle_tag};
 use crate::apply::{Result, Work};
-use crate::{build, evaluation, image, policy, row, tag, triage, usage, version};
+use crate::{build, evaluation, image, policy, row, tag, triage, usage, verdict, version};
 use kedge_artifact::digest::Digest;
 use kedge_model::alert::{SERIES_LEVEL, UnusedTag};
 use kedge_model::evaluation::{Action, Evaluation};
@@ -111,8 +111,25 @@ fn push_status(
     Ok(standing)
 }
 
+/// Returns true if the verdict of an image that the tag points to is incomplete.
+pub(super) fn has_gaps(
+    view: &dyn View,
+    account: &AccountName,
+    tag: &str,
+    policy: &str,
+) -> Read<bool> {
+    for image in newest_push(view, account, tag)? {
+        if verdict::status(view, account, &image, policy, tag)?
+            .is_some_and(|it| !it.gaps.is_empty())
+        {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
 /// Returns the images that a tag points to: several for an image index.
-pub(crate) fn newest_push(view: &dyn View, account: &AccountName, tag: &str) -> Read<Vec<Digest>> {
+pub fn newest_push(view: &dyn View, account: &AccountName, tag: &str) -> Read<Vec<Digest>> {
     let Some((registry, repository, name)) = split(tag) else { return Ok(Vec::new()) };
     let Some(tag) = tag::tag(view, account, registry, repository, name)? else {
         return Ok(Vec::new());
