@@ -6,23 +6,26 @@ use crate::limits::{ANNOUNCED_AT_A_TIME, SUCCESSOR_WAIT_MS, SUCCESSORS_FOLLOWED_
 use crate::runtime::fault::Fault;
 use crate::runtime::shared::blocking;
 use crate::services::Services;
+use crate::usage::AssetsInUse;
 use futures::StreamExt;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::time::Timestamp;
 use kedge_model::alert::{Alert, Change, JoinSeries, PendingAlert, Series, SeriesId};
+use kedge_model::evaluation::Action;
 use kedge_model::image::ImageTag;
 use kedge_model::limits::{IMAGE_TAGS_MAX, SERIES_CAUSES_MAX, SERIES_LEFT_MAX};
 use kedge_model::line;
 use kedge_model::tokens::AccountName;
-use kedge_state::alert::{numbered, series};
+use kedge_state::alert::{is_settled, numbered, series};
 use kedge_state::row::StateError;
-use kedge_state::{build, evaluation, image, verdict};
+use kedge_state::{build, evaluation, image, usage, verdict};
 use kedge_storage::kv::View;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
-/// Minor versions share a line even if each is maintained, because one problem needs only one issue.
+/// Minor versions share a line even if each is maintained, because one problem needs only one issue. So do
+/// the years of a calendar version.
 pub(super) fn line_of(tag: &str) -> String {
-    line::name(tag, false)
+    line::name_across_years(tag)
 }
 
 /// The numbers of a repository's pending alerts.
@@ -53,7 +56,19 @@ pub(crate) async fn announce(services: &Services, account: &AccountName) -> Resu
     let handle = services.shared.handle.clone();
     let owner = account.clone();
     let now = services.shared.now();
-    let backlogs = blocking(move || Ok(handle.read(|view| backlogs(view, &owner, now)))).await??;
+    let (mut leaving, doubtful) =
+        blocking(move || Ok(handle.read(|view| closed_alerts(view, &owner, now)))).await??;
+
+    // A mark follows the start of a use by seconds, and the alert then opens again.
+    if !doubtful.is_empty() {
+        let in_use = AssetsInUse::read(&services.shared, account).await?;
+        leaving.extend(doubtful.into_iter().filter(|alert| in_use.reason(&alert.digest).is_none()));
+    }
+
+    let handle = services.shared.handle.clone();
+    let owner = account.clone();
+    let backlogs =
+        blocking(move || Ok(handle.read(|view| backlogs(view, &owner, &leaving)))).await??;
 
     // A repository that fails does not stop the others.
     let results = futures::stream::iter(backlogs)
@@ -62,10 +77,44 @@ pub(crate) async fn announce(services: &Services, account: &AccountName) -> Resu
     results.collect::<Vec<_>>().await.into_iter().sum()
 }
 
-fn backlogs(
+/// Returns the closed alerts that can leave their series, and those that can if their image is not in use.
+fn closed_alerts(
     view: &dyn View,
     account: &AccountName,
     now: Timestamp,
+) -> Result<(Vec<Alert>, Vec<Alert>), StateError> {
+    let mut leaving = Vec::new();
+    let mut doubtful = Vec::new();
+    for PendingAlert { alert, .. } in series::all_pending(view, account)? {
+        if alert.closed.is_none() || awaits_successor(view, &alert, now)? {
+            continue;
+        }
+
+        if !may_reopen(view, &alert, now)? {
+            leaving.push(alert);
+        } else if usage::reason(view, account, &alert.digest)?.is_none() {
+            doubtful.push(alert);
+        } else if is_settled(view, account, &alert.tag, &alert.policy)? {
+            leaving.push(alert);
+        }
+    }
+    Ok((leaving, doubtful))
+}
+
+/// Returns true if kedge has just closed the alert, although its image still fails.
+fn may_reopen(view: &dyn View, alert: &Alert, now: Timestamp) -> Result<bool, StateError> {
+    let Alert { account, digest, tag, policy, .. } = alert;
+    let verdict = evaluation::latest(view, account, digest, tag, policy)?;
+
+    Ok(alert.closed.as_ref().is_some_and(|closed| closed.by.is_empty())
+        && now < alert.last_updated.plus_ms(SUCCESSOR_WAIT_MS)
+        && verdict.is_some_and(|verdict| verdict.action == Action::Stop))
+}
+
+fn backlogs(
+    view: &dyn View,
+    account: &AccountName,
+    leaving: &[Alert],
 ) -> Result<BTreeMap<String, Backlog>, StateError> {
     let repository = |alert: &Alert| {
         let known = series::of_alert(view, alert)?.map(|series| series.id.repository);
@@ -73,10 +122,8 @@ fn backlogs(
     };
 
     let mut backlogs: BTreeMap<String, Backlog> = BTreeMap::new();
-    for PendingAlert { alert, .. } in series::all_pending(view, account)? {
-        if alert.closed.is_some() && !awaits_successor(view, &alert, now)? {
-            backlogs.entry(repository(&alert)?).or_default().leaving.push(alert.number);
-        }
+    for alert in leaving {
+        backlogs.entry(repository(alert)?).or_default().leaving.push(alert.number);
     }
 
     // Read again, because a successor may have got its verdict and its alert in the meantime.

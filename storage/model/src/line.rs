@@ -48,6 +48,17 @@ pub fn name(tag: &str, has_minor_lines: bool) -> String {
     ParsedTag::new(tag).line(has_minor_lines).unwrap_or_else(|| format!("tag {tag}"))
 }
 
+/// Like [`name`] without minor lines, but `2026.12.31` and `2027.01.01` get the same name.
+#[must_use]
+pub fn name_across_years(tag: &str) -> String {
+    let mut parsed = ParsedTag::new(tag);
+    if let Some(year) = parsed.version.first_mut().filter(|major| YEARS.contains(major)) {
+        *year = *YEARS.start();
+    }
+
+    parsed.line(false).unwrap_or_else(|| name(tag, false))
+}
+
 impl ParsedTag {
     #[must_use]
     pub fn new(tag: &str) -> Self {
@@ -255,6 +266,12 @@ fn starts_with_date(tokens: &[&str]) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_year_is_no_major_version_for_messages() {
+        assert_eq!(name_across_years("2026.12.31"), name_across_years("2027.01.01"));
+        assert_ne!(name_across_years("26.1"), name_across_years("27.1"));
+    }
 
     fn line(tag: &str) -> Option<String> {
         ParsedTag::new(tag).line(false)
