@@ -19,21 +19,43 @@ use std::collections::HashMap;
 pub(super) struct LastAdmittedQueue(Mutex<HashMap<(AccountName, Digest), LastAdmission>>);
 
 impl LastAdmittedQueue {
-    pub(super) fn push(&self, webhook: &str, namespace: &str, verdict: &Evaluation, at: Timestamp) {
-        // The names of pods and jobs change with each rollout, so the repository stands for the workload.
-        let repository = Name::of_full_tag(&verdict.tag).full_repository();
-        let slot = Digest::of(format!("{webhook}\0{namespace}\0{repository}").as_bytes());
-
+    /// `verdicts` has one verdict for each image of a workload.
+    pub(super) fn push<'a>(
+        &self,
+        webhook: &str,
+        namespace: &str,
+        verdicts: impl Iterator<Item = &'a Evaluation>,
+        at: Timestamp,
+    ) {
+        let mut counts: HashMap<String, usize> = HashMap::new();
         let mut pending = self.0.lock();
-        if pending.len() >= DECISIONS_WAITING_MAX {
-            tracing::warn!(tag = verdict.tag, "admitted image not marked as in use: queue is full");
-            return;
+
+        for verdict in verdicts {
+            // The names of pods and jobs change with each rollout, so the repository stands for the workload.
+            let repository = Name::of_full_tag(&verdict.tag).full_repository();
+            let count = counts.entry(repository.clone()).or_default();
+            let slot = slot(webhook, namespace, &repository, *count);
+            *count += 1;
+
+            if pending.len() >= DECISIONS_WAITING_MAX {
+                tracing::warn!(
+                    tag = verdict.tag,
+                    "admitted image not marked as in use: queue is full"
+                );
+                return;
+            }
+            pending.insert(
+                (verdict.account.clone(), slot),
+                LastAdmission { slot, image: verdict.digest, at },
+            );
         }
-        pending.insert(
-            (verdict.account.clone(), slot),
-            LastAdmission { slot, image: verdict.digest, at },
-        );
     }
+}
+
+/// `position` counts the workload's earlier images from the same repository. The result is stored.
+fn slot(webhook: &str, namespace: &str, repository: &str, position: usize) -> Digest {
+    let suffix = if position == 0 { String::new() } else { format!("\0{position}") };
+    Digest::of(format!("{webhook}\0{namespace}\0{repository}{suffix}").as_bytes())
 }
 
 /// Admissions stay in the queue until they are stored.

@@ -194,14 +194,9 @@ pub(super) async fn evaluate_review(
         cx.runtime.admission.decisions.push(decision, webhook.created_at);
         if combined.outcome != Outcome::Block {
             cx.runtime.admission.admitted.push(results.iter().flat_map(|it| &it.verdicts));
-            for verdict in results.iter().filter_map(|it| it.verdicts.first()) {
-                cx.runtime.admission.last_admitted.push(
-                    name,
-                    &workload.namespace,
-                    verdict,
-                    cx.now(),
-                );
-            }
+
+            let verdicts = results.iter().filter_map(|it| it.verdicts.first());
+            cx.runtime.admission.last_admitted.push(name, &workload.namespace, verdicts, cx.now());
         }
     }
     // The event omits the advice, which can differ between otherwise identical decisions.
