@@ -421,8 +421,12 @@ impl Asset {
 /// release or of a feature branch must not hide the findings of the version in use.
 fn latest_versions(mut versions: Vec<&Source>) -> impl Iterator<Item = &String> {
     versions.sort_by_key(|source| (source.last_updated, &source.id));
+    let builds = versions.iter().copied().flat_map(|source| &source.builds);
+    let branches: Vec<&str> = builds.map(branch_of).filter(|branch| !branch.is_empty()).collect();
+    let busiest = busiest_branch(&branches);
+
     let is_main = |build: &Build| {
-        MAIN_BRANCHES.contains(&build.branch.strip_prefix("refs/heads/").unwrap_or(&build.branch))
+        MAIN_BRANCHES.contains(&branch_of(build)) || Some(branch_of(build)) == busiest
     };
     let main = versions.iter().rfind(|source| source.builds.iter().any(is_main));
     let sboms = versions.iter().filter(|source| !source.name.is_repository());
@@ -434,4 +438,36 @@ fn latest_versions(mut versions: Vec<&Source>) -> impl Iterator<Item = &String> 
         .into_iter()
         .flatten()
         .map(|it| &it.id)
+}
+
+fn branch_of(build: &Build) -> &str {
+    build.branch.strip_prefix("refs/heads/").unwrap_or(&build.branch)
+}
+
+/// Guesses the default branch of a source that has none of [`MAIN_BRANCHES`]: the branch with the most
+/// uploads, and of those the oldest. `branches` has the branch of each upload, oldest first.
+fn busiest_branch<'a>(branches: &[&'a str]) -> Option<&'a str> {
+    if branches.iter().any(|branch| MAIN_BRANCHES.contains(branch)) {
+        return None;
+    }
+
+    let mut counts: HashMap<&str, usize> = HashMap::new();
+    for branch in branches {
+        *counts.entry(branch).or_default() += 1;
+    }
+
+    // Of equal items, `max_by_key` returns the last.
+    branches.iter().copied().rev().max_by_key(|branch| counts[branch])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn without_a_main_branch_the_branch_with_the_most_uploads_counts() {
+        assert_eq!(busiest_branch(&["develop", "topic"]), Some("develop"));
+        assert_eq!(busiest_branch(&["topic", "trunk", "trunk", "fix"]), Some("trunk"));
+        assert_eq!(busiest_branch(&["topic", "topic", "main"]), None);
+    }
 }
