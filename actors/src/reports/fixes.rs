@@ -122,7 +122,9 @@ fn follow(steps: &[Step<'_>], now: Timestamp) -> Vec<Row> {
 
         let mut is_continued = vec![false; open.len()];
         for (old, new) in continuations(&earlier, &later) {
-            is_continued[old] = true;
+            // A waiver for the newer image leaves the finding open in an older image that is in use.
+            is_continued[old] |= new < next.len() || !open[old].is_in_use;
+
             if let Some(finding) = next.get_mut(new) {
                 finding.found = finding.found.min(open[old].found);
                 finding.is_in_use |= open[old].is_in_use;
@@ -134,7 +136,7 @@ fn follow(steps: &[Step<'_>], now: Timestamp) -> Vec<Row> {
         {
             if finding.is_in_use {
                 next.push(OpenFinding { note: IN_USE, ..finding });
-            } else if !findings.is_checked_for(finding.hit.kind, finding.image) {
+            } else if !findings.is_checked_for(finding.hit, finding.image) {
                 next.push(OpenFinding { note: NOT_CHECKED, ..finding });
             } else if finding.found < since {
                 // Otherwise it was published after the tag stopped having it, and was never open.
@@ -351,6 +353,12 @@ mod tests {
             outcomes(&looked(&["CVE-1"]), true, &looked(&[])),
             [(1, false, IN_USE.to_owned())]
         );
+    }
+
+    #[test]
+    fn a_waiver_for_the_newer_image_leaves_a_finding_in_use_open() {
+        let waived = ImageHits { closed: looked(&["CVE-1"]).hits, ..ImageHits::default() };
+        assert_eq!(outcomes(&looked(&["CVE-1"]), true, &waived), [(1, false, IN_USE.to_owned())]);
     }
 
     #[test]

@@ -13,6 +13,7 @@ mod workloads;
 
 pub(crate) use marks::update_marks;
 pub(crate) use names::NameReader;
+pub(crate) use releases::repositories_of_missing_releases;
 pub use releases::{SupportedRelease, supported_releases, version_assets};
 pub(crate) use workloads::containers;
 pub use workloads::{Recency, ReportCache};

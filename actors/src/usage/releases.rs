@@ -1,7 +1,7 @@
 //! The assets that were released, pinned or admitted, on all platforms. Blocks.
 
 use super::AssetsInUse;
-use crate::checks::names;
+use crate::checks::names::{self, repository_part};
 use kedge_artifact::digest::Digest;
 use kedge_artifact::time::Timestamp;
 use kedge_model::application::{Artifact, Association, Version};
@@ -58,6 +58,24 @@ pub(super) fn released_names(
         let target = application::resolve_artifact(view, account, &association.artifact)?;
         names::of_member(view, association, &target)
     })
+}
+
+/// Returns the repositories of the images that supported releases have, but that were deleted or archived.
+pub(crate) fn repositories_of_missing_releases(
+    view: &dyn View,
+    account: &AccountName,
+) -> Read<HashSet<String>> {
+    let mut repositories = HashSet::new();
+    for (version, _) in supported_versions(view, account)? {
+        for association in application::artifacts(view, &version)? {
+            if let Artifact::NamedImage { digest, names } = &association.artifact
+                && image::brief(view, account, digest)?.is_none()
+            {
+                repositories.extend(names.iter().map(|name| repository_part(name).to_owned()));
+            }
+        }
+    }
+    Ok(repositories)
 }
 
 /// The assets of a version, supported or not, on all platforms.

@@ -75,6 +75,7 @@ pub use headers::{KERNEL_HEADERS, KERNEL_HEADERS_SUPPRESSED};
 pub use layered::{content_set_remark, content_sets};
 pub use matchers::java::{JAVA_NOT_IDENTIFIED, VENDOR_RECORDS_MISSING};
 pub use matchers::kinds::{ecosystem_of, is_same_name, scheme_of};
+pub use matchers::place;
 pub use names::{is_in_range, names};
 pub use needs::{needed_scopes, needs_nvd};
 pub use owner::{owner_applies, program_owners, python_owners};

@@ -4,7 +4,7 @@
 //! *individual* if its findings depend on more than that, and its finished findings are then stored.
 
 use super::asset::Asset;
-use super::coverage::gaps;
+use super::coverage::{gaps, package_gaps};
 use super::inputs::MatchInputs;
 use super::record::{Adjustment, Match, Stated, stated};
 use super::table::unite;
@@ -127,7 +127,7 @@ impl MatchBatch {
         Self {
             shared: HashMap::from([(number, SharedAsset { asset, surroundings })]),
             rows: RowMatches::of_sbom(sbom, matches, &own, |_| true),
-            gaps: gaps(matches).map(|gap| (gap, own.clone())).collect(),
+            gaps: all_gaps(matches, &own),
             ..Self::default()
         }
     }
@@ -156,7 +156,7 @@ impl MatchBatch {
             findings.entry(finding).or_default().push(number);
         }
 
-        let gaps = gaps(matches).map(|gap| (gap, own.clone())).collect();
+        let gaps = all_gaps(matches, &own);
         Self { individual: own, findings, gaps, ..Self::default() }
     }
 
@@ -174,6 +174,10 @@ impl MatchBatch {
             unite(self.gaps.entry(gap).or_default(), &assets);
         }
     }
+}
+
+fn all_gaps(matches: &Matches, assets: &Numbers) -> BTreeMap<String, Numbers> {
+    gaps(matches).chain(package_gaps(matches)).map(|gap| (gap, assets.clone())).collect()
 }
 
 /// Collects numbers in any order. Inserting them one by one would move the others each time.

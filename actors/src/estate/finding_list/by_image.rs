@@ -3,7 +3,7 @@
 use super::FindingList;
 use super::asset::Asset;
 use super::cache::Cache;
-use super::coverage::{END_OF_LIFE, can_hide, gaps};
+use super::coverage::{END_OF_LIFE, can_hide, gaps, package_gap, package_gaps};
 use super::evidence::unread::UnreadFiles;
 use super::filter::{AssetFilter, FindingFilter};
 use super::query::{FindingQuery, Grouping};
@@ -124,17 +124,21 @@ pub(crate) struct ImageHits {
     pub(crate) closed: Vec<Arc<Hit>>,
     /// Descriptions of the packages that were not matched against any data.
     pub(crate) gaps: BTreeSet<String>,
+    /// See [`package_gap`].
+    pub(crate) package_gaps: BTreeSet<String>,
     pub(crate) unread: UnreadFiles,
 }
 
 impl ImageHits {
-    /// Returns false if a gap may hide a finding of `predecessor` in this kind of package.
-    pub(crate) fn is_checked_for(&self, kind: PackageKind, predecessor: &Self) -> bool {
+    /// Returns false if a gap may hide this finding of `predecessor`.
+    pub(crate) fn is_checked_for(&self, finding: &Hit, predecessor: &Self) -> bool {
+        let kind = finding.kind;
         let is_other_ended_release = |gap: &String| {
             kind.is_os() && gap.starts_with(END_OF_LIFE) && !predecessor.gaps.contains(gap)
         };
 
         self.unread.are_known_from(&predecessor.unread)
+            && !self.package_gaps.contains(&package_gap(kind, &finding.package))
             && !self.gaps.iter().any(|gap| can_hide(gap, kind) || is_other_ended_release(gap))
     }
 
@@ -260,6 +264,7 @@ impl Estate {
 
         let mut result = ImageHits {
             gaps: gaps(&matches).collect(),
+            package_gaps: package_gaps(&matches).collect(),
             unread: stored
                 .result()
                 .map(|result| UnreadFiles::of(result, &sbom))
@@ -290,6 +295,11 @@ fn by_image(cache: &Cache, scope: &Numbers, filter: &FindingFilter) -> HashMap<D
     for (gap, assets) in &table.gaps {
         for number in assets & scope {
             all.entry(number).or_default().gaps.insert(gap.clone());
+        }
+    }
+    for (gap, assets) in &table.package_gaps {
+        for number in assets & scope {
+            all.entry(number).or_default().package_gaps.insert(gap.clone());
         }
     }
     for number in &table.sets.with_unread_files & scope {

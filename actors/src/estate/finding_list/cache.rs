@@ -199,9 +199,11 @@ impl Cache {
 
         table.rate(data);
         self.needing_sbom |= table.replace_rows(rows, gaps.is_some(), &self.inputs);
-        if let Some(mut gaps) = gaps {
-            gaps.values_mut().for_each(|assets| *assets &= &table.checked);
-            table.gaps = gaps;
+        if let Some(gaps) = gaps {
+            let checked = table.checked.clone();
+            table.gaps.clear();
+            table.package_gaps.clear();
+            table.add_gaps(gaps, &checked);
         }
         self.add(batch);
 

@@ -56,6 +56,28 @@ pub(super) fn gap_text(problem: &Problem) -> Option<String> {
     })
 }
 
+/// Starts the gap of a single package. It travels with the other gaps of a batch, but no list shows it.
+pub(super) const UNCHECKED_PACKAGE: &str = "package ";
+
+/// Names the gap of a package in any version.
+pub(super) fn package_gap(kind: PackageKind, name: &str) -> String {
+    format!("{UNCHECKED_PACKAGE}{kind} {}", name.to_lowercase())
+}
+
+/// Returns the [`package_gap`] of a problem that left one package unchecked. See [`kedge_matcher::place`].
+pub(super) fn package_gap_of(problem: &Problem) -> Option<String> {
+    let (kind, rest) = problem.place.split_once(' ').filter(|_| problem.is_gap())?;
+    let kind = PackageKind::ALL.iter().find(|known| known.as_str() == kind)?;
+
+    // The name of a scoped npm package starts with the separator.
+    let (end, _) = rest.match_indices('@').find(|(position, _)| *position > 0)?;
+    Some(package_gap(*kind, &rest[..end]))
+}
+
+pub(super) fn package_gaps(matches: &Matches) -> impl Iterator<Item = String> {
+    matches.problems.iter().filter_map(package_gap_of)
+}
+
 /// Describes a gap of a stored verdict, given its code.
 pub(super) fn verdict_gap_text(code: &str) -> String {
     match code {
@@ -139,6 +161,15 @@ impl AssetCoverage {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_gap_of_a_package_has_no_version_or_path() {
+        let gap =
+            |place: &str| package_gap_of(&Problem::degraded("package_without_version", place, ""));
+
+        assert_eq!(gap("npm @shop/ui@ /app/a@b"), Some(package_gap(PackageKind::Npm, "@shop/ui")));
+        assert_eq!(gap("/app/my files/a@b.jar"), None);
+    }
 
     #[test]
     fn a_gap_hides_only_the_packages_that_it_is_about() {

@@ -4,9 +4,10 @@
 pub(super) mod unread;
 
 use super::asset::Asset;
-use super::coverage::{END_OF_LIFE, can_hide};
+use super::coverage::{END_OF_LIFE, can_hide, package_gap};
 use super::record::State;
 use super::table::{Entry, Table};
+use kedge_artifact::image::Platform;
 use kedge_artifact::package::PackageKind;
 use kedge_estate::Numbers;
 use kedge_model::first_seen::FindingKey;
@@ -26,6 +27,37 @@ impl Table {
         let gaps =
             self.gaps.iter().filter(|(gap, set)| !set.is_disjoint(assets) && can_hide(gap, kind));
         gaps.fold(assets - &self.checked, |all, (_, set)| all | (set & assets))
+    }
+
+    /// Returns the assets that have this package, but could not be checked for it.
+    pub(super) fn with_unchecked_package(&self, kind: PackageKind, name: &str) -> Option<&Numbers> {
+        if self.package_gaps.is_empty() {
+            return None;
+        }
+        self.package_gaps.get(&package_gap(kind, name))
+    }
+
+    /// Returns those of `older` whose platform may be in the newer image indexes of their repository,
+    /// but was not added from any.
+    pub(super) fn on_missing_platforms(&self, older: &Numbers, current: &Numbers) -> Numbers {
+        let is_of_index = |asset: &Asset| asset.inputs.parent != asset.digest;
+        let older = self.subset(older, is_of_index);
+
+        // For each repository: whether a current image is part of an index, and the current platforms.
+        let mut repositories: HashMap<&String, (bool, HashSet<&Platform>)> = HashMap::new();
+        for number in self.in_same_repositories(&older) & current {
+            let asset = self.asset(number);
+            for name in &asset.repositories {
+                let (has_index, platforms) = repositories.entry(name).or_default();
+                *has_index |= is_of_index(asset);
+                platforms.insert(&asset.platform);
+            }
+        }
+
+        self.subset(&older, |asset| {
+            let mut known = asset.repositories.iter().filter_map(|name| repositories.get(name));
+            known.any(|(has_index, platforms)| *has_index && !platforms.contains(&asset.platform))
+        })
     }
 
     /// Returns true if a successor has an unread file that its predecessor lacks, or has moved to a release
@@ -109,6 +141,7 @@ fn lines(asset: &Asset) -> impl Iterator<Item = (&str, String)> {
 
 pub(super) struct FixEvidence<'a> {
     table: &'a Table,
+    successors: Numbers,
     /// For each kind of package, the older assets whose successors were all checked for it.
     succeeded: HashMap<PackageKind, Numbers>,
     /// For each finding, the assets in whose repository it is still current.
@@ -120,6 +153,7 @@ impl<'a> FixEvidence<'a> {
         let older = table.all() - current - table.inactive_builds(current);
         let successors = table.in_same_repositories(&older) & current;
         let older = older & table.in_same_repositories(&successors);
+        let older = &older - table.on_missing_platforms(&older, current);
 
         let mut succeeded = HashMap::new();
         let mut remaining: HashMap<FindingKey, Numbers> = HashMap::new();
@@ -135,7 +169,7 @@ impl<'a> FixEvidence<'a> {
         }
 
         remaining.values_mut().for_each(|assets| *assets = table.in_same_repositories(assets));
-        Self { table, succeeded, remaining }
+        Self { table, successors, succeeded, remaining }
     }
 
     /// Returns those of `assets` in which the entry is fixed.
@@ -148,6 +182,10 @@ impl<'a> FixEvidence<'a> {
         };
 
         let mut fixed = assets & succeeded;
+        if let Some(unchecked) = self.table.with_unchecked_package(record.kind, &record.package) {
+            fixed -= self.table.in_same_repositories(&(unchecked & &self.successors));
+        }
+
         for key in std::iter::once(entry.key).chain(FindingKey::under_other_ids(record.identity()))
         {
             if let Some(remaining) = self.remaining.get(&key) {

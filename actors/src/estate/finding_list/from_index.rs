@@ -3,7 +3,7 @@
 
 use super::asset::Asset;
 use super::batch::{MatchBatch, RowKey, RowMatch, SharedAsset, SharedAssets, to_set};
-use super::coverage::gap_text;
+use super::coverage::{gap_text, package_gap_of};
 use super::inputs::MatchInputs;
 use super::record::stated;
 use crate::estate::indexer::fault;
@@ -182,7 +182,11 @@ impl<'a> IndexMatcher<'a> {
     fn match_rows(&mut self, batch: Vec<(Row, Numbers)>) {
         let (rows, sets): (Vec<Row>, Vec<Numbers>) = batch.into_iter().unzip();
         let mut gaps: BTreeMap<System, BTreeSet<String>> = BTreeMap::new();
+        let mut package_gaps: BTreeMap<System, BTreeMap<String, String>> = BTreeMap::new();
         let mut on_problem = |system: &System, problem: &Problem| {
+            if let Some(gap) = package_gap_of(problem) {
+                package_gaps.entry(system.clone()).or_default().insert(problem.place.clone(), gap);
+            }
             gaps.entry(system.clone()).or_default().extend(gap_text(problem));
         };
         let finder = Finder { feeds: &self.source, cache: &self.cache };
@@ -192,7 +196,10 @@ impl<'a> IndexMatcher<'a> {
             if !matches.is_complete {
                 self.incomplete |= &documents;
             }
-            for gap in gaps.get(&row.system).into_iter().flatten() {
+
+            let by_place = package_gaps.get(&row.system);
+            let package_gap = by_place.and_then(|all| all.get(&kedge_matcher::place(&row.package)));
+            for gap in gaps.get(&row.system).into_iter().flatten().chain(package_gap) {
                 *self.gaps.entry(gap.clone()).or_default() |= &documents;
             }
 

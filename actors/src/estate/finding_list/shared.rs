@@ -126,9 +126,7 @@ impl Table {
         }
 
         let checked = accepted | individual;
-        for (gap, assets) in gaps {
-            *self.gaps.entry(gap).or_default() |= assets & &checked;
-        }
+        self.add_gaps(gaps, &checked);
         self.checked |= checked;
         self.failed.extend(failed);
         named

@@ -114,7 +114,8 @@ pub(super) fn save_if_due(mut cache: OwnedMutexGuard<Cache>, loader: &Loader) {
     }
 
     let table = &cache.table;
-    let gaps = table.gaps.iter().map(|(gap, assets)| (gap.clone(), StoredSet::new(assets)));
+    let gaps = table.gaps.iter().chain(&table.package_gaps);
+    let gaps = gaps.map(|(gap, assets)| (gap.clone(), StoredSet::new(assets)));
     let mut header = Header {
         version: version(),
         generation: data.manifest().generation.clone(),

@@ -1,6 +1,7 @@
 //! The in-memory findings of one account: each distinct record, with the set of its assets.
 
 use super::asset::{Asset, AssetKind};
+use super::coverage::UNCHECKED_PACKAGE;
 use super::dates::Dates;
 use super::evidence::unread::UnreadByAsset;
 use super::record::{Adjustment, Match, Record};
@@ -64,6 +65,8 @@ pub(super) struct Table {
     pub(super) compared_running: Numbers,
     /// The checked assets with packages that were not matched, by cause.
     pub(super) gaps: BTreeMap<String, Numbers>,
+    /// The checked assets in which one package was not matched, by [`super::coverage::package_gap`].
+    pub(super) package_gaps: BTreeMap<String, Numbers>,
     /// Queries add to them while they share the table.
     pub(super) fingerprints: Mutex<Fingerprints>,
     /// The assets that could not be matched, with the error.
@@ -161,6 +164,15 @@ impl Table {
     pub(super) fn with_gaps(&self) -> Numbers {
         let unread = self.sets.with_unread_files.clone();
         self.gaps.values().fold(unread, |all, set| all | set) & &self.checked
+    }
+
+    /// Adds the gaps of those assets in a batch that are among `checked`.
+    pub(super) fn add_gaps(&mut self, gaps: BTreeMap<String, Numbers>, checked: &Numbers) {
+        for (gap, assets) in gaps {
+            let is_of_package = gap.starts_with(UNCHECKED_PACKAGE);
+            let known = if is_of_package { &mut self.package_gaps } else { &mut self.gaps };
+            *known.entry(gap).or_default() |= assets & checked;
+        }
     }
 
     pub(super) fn asset_count(&self) -> u64 {
@@ -317,7 +329,11 @@ impl Table {
         for set in [&mut self.checked, &mut self.stable, &mut self.dated] {
             *set -= &assets;
         }
-        self.gaps.values_mut().for_each(|set| *set -= &assets);
+        self.gaps
+            .values_mut()
+            .chain(self.package_gaps.values_mut())
+            .for_each(|set| *set -= &assets);
+        self.package_gaps.retain(|_, set| !set.is_empty());
         self.shared.forget(&assets);
 
         let padded = self.padded(&assets);

@@ -8,6 +8,7 @@ use crate::checks::decisions::ActiveDecision;
 use crate::checks::names::repository_part;
 use crate::estate::{Estate, off_thread, unreadable};
 use crate::runtime::fault::Fault;
+use crate::usage::repositories_of_missing_releases;
 use kedge_artifact::advisory::{self, Advisory, VulnerabilityStatus};
 use kedge_artifact::digest::Digest;
 use kedge_artifact::package::PackageKind;
@@ -40,6 +41,8 @@ pub enum Departure {
     Inactive,
     /// The asset was deleted or lost its tag, and has no successor.
     Deleted,
+    /// A supported release has an image of the repository that was deleted or archived.
+    ReleaseNotChecked,
 }
 
 impl Estate {
@@ -54,8 +57,16 @@ impl Estate {
     ) -> Result<HashMap<u64, TicketFindings>, Fault> {
         let (cache, data) = self.completed(account, assets).await?;
         let assets = assets.clone();
+        let handle = self.indexer.shared.handle.clone();
+        let account = account.clone();
 
         off_thread(move || {
+            let unchecked_repositories = if with_departures {
+                handle.read(|view| repositories_of_missing_releases(view, &account))?
+            } else {
+                HashSet::new()
+            };
+
             let active = cache.overlay.decisions().all.iter();
             let tickets: Vec<_> = active.filter(|it| decisions.contains(&it.row.id)).collect();
 
@@ -79,6 +90,11 @@ impl Estate {
                 if let (Some(inactive), Some(data), 0) = (&inactive, &data, findings.open_count) {
                     findings.departures =
                         gone.departures(&cache.table, data, ticket, &current, inactive)?;
+
+                    let mut names = ticket.row.summary.assets.iter();
+                    if names.any(|name| unchecked_repositories.contains(repository_of(name))) {
+                        findings.departures.insert(Departure::ReleaseNotChecked);
+                    }
                 }
                 all.insert(ticket.row.id, findings);
             }
@@ -97,14 +113,14 @@ fn count<'a>(
 ) -> (TicketFindings, GoneFindings<'a>) {
     let table = &cache.table;
     let sets: Vec<Numbers> = followed(table, ticket).into_iter().map(|set| set & current).collect();
-    let all = sets.iter().fold(Numbers::new(), |all, set| all | set);
+    let followed_assets = sets.iter().fold(Numbers::new(), |all, set| all | set);
 
     // An unrelated image that cannot be analyzed must not keep a ticket for the account open.
     let required = match ticket.row.scope {
         Scope::Account => {
-            cache.pending(&all) | (successors(table, ticket, &Numbers::new()) & current)
+            cache.pending(&followed_assets) | (successors(table, ticket, &Numbers::new()) & current)
         }
-        Scope::Asset | Scope::Repository | Scope::Team => all,
+        Scope::Asset | Scope::Repository | Scope::Team => followed_assets.clone(),
     };
     let mut findings = TicketFindings {
         is_partial: !required.is_subset(&table.checked),
@@ -147,10 +163,19 @@ fn count<'a>(
             let unchecked = unchecked
                 .entry(subject.kind)
                 .or_insert_with(|| unchecked_for(table, ticket, subject.kind, &required));
-            findings.is_partial |= !unchecked.is_disjoint(assets);
+            let with_package = table.with_unchecked_package(subject.kind, &subject.package);
+            findings.is_partial |= !unchecked.is_disjoint(assets)
+                || with_package.is_some_and(|unchecked| !unchecked.is_disjoint(assets));
+
             gone.subjects.push(subject);
             gone.entries.extend(related.iter().copied().filter(|entry| is_named(entry)));
         }
+    }
+
+    if !gone.entries.is_empty() {
+        let older = table.in_same_repositories(&followed_assets) - current;
+        let missing = table.on_missing_platforms(&older, current);
+        findings.is_partial |= gone.entries.iter().any(|entry| entry.is_in_any(&missing));
     }
     (findings, gone)
 }
@@ -226,6 +251,11 @@ impl GoneFindings<'_> {
                 remaining.iter().any(|number| table.asset(number).added_at > ticket.row.created_at)
                     || !remaining.is_empty()
                         && self.entries.iter().any(|entry| entry.is_in_any(&replaced));
+
+            // Deleting the ticket's image also removes its findings if another build already lacks them.
+            let is_deleted =
+                !named.iter().any(|number| table.asset(number).added_at <= ticket.row.created_at);
+            departures.extend(is_deleted.then_some(Departure::Deleted));
 
             departures.insert(if !named.is_empty() && named.is_subset(inactive) {
                 Departure::Inactive

@@ -112,6 +112,9 @@ fn wanted_state(findings: &TicketFindings) -> Option<(bool, String)> {
         Departure::Reassessed => " The vulnerability data changed, without a new build.",
         Departure::Inactive => " Affected builds became inactive without a fix.",
         Departure::Deleted => " Affected assets were deleted or are no longer current.",
+        Departure::ReleaseNotChecked => {
+            " A supported release has a deleted or archived image, which may still be affected."
+        }
     }));
     Some((true, comment))
 }

@@ -2,6 +2,8 @@
 
 use super::fixture::{Fixture, column, get, post, put, python_image, with_python};
 use super::{DJANGO, REQUESTS};
+use crate::admission;
+use kedge_state::usage;
 use kedge_testkit::image::{Image, ImageBuilder};
 use serde_json::{Value, json};
 
@@ -176,4 +178,71 @@ async fn the_summary_counts_the_assets_of_the_list() {
 
     let overview = admin.get("/console/").await.text;
     assert!(overview.contains("1 asset with an incomplete verdict"), "{overview}");
+}
+
+async fn fixed_count(fixture: &Fixture) -> Value {
+    fixture.list("state=fixed").await["finding_count"].clone()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_platform_is_not_fixed_until_its_successor_is_added() {
+    let fixture = Fixture::start().await;
+    let (name, vulnerable) = push_index(&fixture, DJANGO);
+    add_all_platforms(&fixture, &name, &vulnerable).await;
+
+    // Without a platform, a request adds those of the tag's previous index.
+    let (_, rebuilt) = push_index(&fixture, ("django", "3.2.3"));
+    fixture.node.analyze(&name).await;
+    fixture.node.wait_analyzed(&rebuilt.manifest.digest).await;
+    assert_eq!(fixed_count(&fixture).await, 0);
+
+    let (_, fixed) = push_index(&fixture, FIXED_DJANGO);
+    let request = json!({"source": {"tag": {"pull_string": name}}});
+    post(&fixture.node.admin, "/v2/images?kedge_platforms=linux/amd64", &request).await;
+    assert_eq!(fixed_count(&fixture).await, 0);
+
+    add_all_platforms(&fixture, &name, &fixed).await;
+    assert_ne!(fixed_count(&fixture).await, 0);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn all_admitted_images_of_one_repository_are_in_use() {
+    let fixture = Fixture::start().await;
+    let first = fixture.add_build("shop/app", &["1.0.0"], &[]).await;
+    let second = fixture.add_build("shop/app", &["1.0.1"], &[]).await;
+    let webhook =
+        admission::webhook(&fixture.node, json!([{"name": "all", "mode": "analysis"}]), "block")
+            .await;
+
+    let container = |tag: &str| json!({"name": tag.replace('.', "-"), "image": format!("{}/shop/app:{tag}", fixture.registry.host())});
+    let mut pod = admission::pod("");
+    pod["spec"]["containers"] = json!([container("1.0.0"), container("1.0.1")]);
+    assert_eq!(admission::answer(&fixture.node, &webhook, &pod).await["allowed"], true);
+
+    let handle = fixture.node.node().handle();
+    let is_in_use = |image: &String| {
+        let reason =
+            handle.read(|view| usage::reason(view, &"admin".into(), &image.parse().unwrap()));
+        reason.unwrap().is_some()
+    };
+    fixture.settle("/v2/status", |_| is_in_use(&first) && is_in_use(&second)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_package_without_a_readable_version_is_not_fixed() {
+    let mut fixture = Fixture::start().await;
+    let old = fixture.add_image("shop/web", &python_image(&[DJANGO])).await;
+    fixture.expect_alerts(&[&old]).await;
+
+    fixture.add_image("shop/web", &python_image(&[("django", "UNKNOWN")])).await;
+    fixture.expect_alerts(&[]).await;
+    let closed = get(&fixture.node.admin, "/kedge/v1/alerts?state=closed").await.to_string();
+    assert!(closed.contains("it is incomplete"), "{closed}");
+    assert_eq!(fixed_count(&fixture).await, 0);
+
+    fixture.node.restart().await;
+    assert_eq!(fixed_count(&fixture).await, 0);
+
+    fixture.add_image("shop/web", &python_image(&[FIXED_DJANGO, ("flask", "UNKNOWN")])).await;
+    assert_eq!(fixed_count(&fixture).await, 1);
 }

@@ -270,7 +270,8 @@ fn lacks_version(package: &Package) -> bool {
 }
 
 /// Formats a package for use as a problem's location.
-pub(crate) fn place(package: &Package) -> String {
+#[must_use]
+pub fn place(package: &Package) -> String {
     let path = package.locations.first().map_or("", |location| location.path.as_str());
     format!("{} {}@{} {path}", package.kind, package.name, package.version).trim_end().to_owned()
 }

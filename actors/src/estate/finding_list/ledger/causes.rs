@@ -167,6 +167,18 @@ fn add_hidden_keys(
     earlier_keys: &EarlierKeys,
     members: &HashMap<usize, Numbers>,
 ) {
+    for entry in &table.entries {
+        let record = &entry.record;
+        let Some(unchecked) = table.with_unchecked_package(record.kind, &record.package) else {
+            continue;
+        };
+
+        for number in unchecked & changed {
+            let position = positions[number as usize];
+            groups[position].unfixed_keys.extend(earlier_keys[&position].get(&entry.key.short()));
+        }
+    }
+
     let incomplete = table.with_gaps() & changed;
     if incomplete.is_empty() {
         return;

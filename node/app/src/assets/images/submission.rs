@@ -20,9 +20,9 @@ use kedge_model::image::{AnalysisState, Image, ImageTag};
 use kedge_model::permission::Permission;
 use kedge_model::rejection::{Rejection, RejectionCode};
 use kedge_model::team_role;
-use kedge_state::image;
 use kedge_state::row::StateError;
 use kedge_state::tag::{self, TagName};
+use kedge_state::{alert, image};
 
 /// The unit of image sizes in the Anchore API.
 const MB: u64 = 1 << 20;
@@ -104,6 +104,9 @@ impl Submission {
         let is_limited = self.check_teams(cx, caller).await?;
         let mut resolved = resolve(cx, caller, &self.reference, platforms).await?;
         let gaps = not_checked(resolved.iter().flat_map(|image| &image.notes));
+        if platforms.is_empty() {
+            resolved.extend(self.resolve_earlier_platforms(cx, caller, &resolved).await?);
+        }
 
         for image in &resolved {
             check_size(cx, image)?;
@@ -137,6 +140,45 @@ impl Submission {
             added = Some(add(cx, caller, command, is_limited).await?);
         }
         added.map(|image| (image, gaps)).ok_or_else(|| AppError::invalid("the index has no images"))
+    }
+
+    /// Returns the new index's images for the other platforms that were added from the tag's previous
+    /// index. Without them, the findings and the alert of those platforms would close unchecked.
+    async fn resolve_earlier_platforms(
+        &self,
+        cx: &Context,
+        caller: &Identity,
+        resolved: &[ResolvedImage],
+    ) -> Result<Vec<ResolvedImage>, AppError> {
+        let Some(default) = resolved.first().filter(|image| image.parent_digest != image.digest)
+        else {
+            return Ok(Vec::new());
+        };
+
+        let (registry, repository, tag) = self.tag_name();
+        let name = format!("{registry}/{repository}:{tag}");
+        let mut platforms = Vec::new();
+        for digest in cx.handle().read(|view| alert::newest_push(view, &caller.account, &name))? {
+            let earlier = find_image(cx, caller, &digest)?.filter(|image| {
+                image.parent_digest != default.parent_digest && image.platform != default.platform
+            });
+            platforms.extend(earlier.map(|image| image.platform));
+        }
+        if platforms.is_empty() {
+            return Ok(Vec::new());
+        }
+
+        let registries = cx.system().registries();
+        let mut images =
+            registries.resolve_several(&caller.account, &self.reference, &Platforms::All).await?;
+
+        // The tag may have moved again, and an index lists several Windows releases for one platform.
+        images.retain(|image| {
+            let position = platforms.iter().position(|platform| *platform == image.platform);
+            image.parent_digest == default.parent_digest
+                && position.map(|position| platforms.swap_remove(position)).is_some()
+        });
+        Ok(images)
     }
 
     /// Returns true if the caller may add images only for some teams, to which the repository belongs.
