@@ -151,6 +151,10 @@ impl Archives {
         let expired = self.expired(account, conditions).await?;
         let mut count = 0;
         for image in expired.images.into_iter().take(EXPIRED_AT_ONCE_MAX) {
+            if self.is_pinned(account, &image.digest)? {
+                continue;
+            }
+
             let (account, digest) = (account.clone(), image.digest);
             let delete = Command::DeleteImage { account, digest, force: false };
             match self.shared.propose(delete).await.map_err(Fault::from) {

@@ -27,7 +27,7 @@ use kedge_model::image::{Image, ImageTag};
 use kedge_model::limits::{ARCHIVE_IMAGES_MAX, PAGE_ROWS_MAX};
 use kedge_model::tokens::AccountName;
 use kedge_state::row::StateError;
-use kedge_state::{archive, image, tag, version};
+use kedge_state::{archive, build, image, tag, version};
 use kedge_storage::blobs::BlobDigest;
 use kedge_storage::kv::View;
 use plan::{Candidate, count_in_use, plan};
@@ -153,18 +153,25 @@ impl Archives {
         let mut count = 0;
         for ((transition, rule), digests) in moves {
             for digests in digests.chunks(ARCHIVE_IMAGES_MAX) {
-                let (account, rule) = (account.clone(), rule.clone());
+                let mut unpinned = Vec::new();
+                for digest in digests {
+                    unpinned.extend((!self.is_pinned(account, digest)?).then_some(*digest));
+                }
+                if unpinned.is_empty() {
+                    continue;
+                }
+                count += unpinned.len() as u64;
+
+                let account = account.clone();
+                let rule = rule.clone();
                 let change = match transition {
                     Transition::Archive => {
-                        let images = self.with_sizes(&account, digests)?;
+                        let images = self.with_sizes(&account, &unpinned)?;
                         Change::Archive { account, images, rule }
                     }
-                    Transition::Delete => {
-                        Change::Delete { account, digests: digests.to_vec(), rule }
-                    }
+                    Transition::Delete => Change::Delete { account, digests: unpinned, rule },
                 };
                 self.propose(change).await?;
-                count += digests.len() as u64;
             }
         }
         if count > 0 {
@@ -176,6 +183,11 @@ impl Archives {
             );
         }
         Ok(count)
+    }
+
+    /// Returns true if an image is pinned. A round can take minutes, so this may have happened since its plan.
+    fn is_pinned(&self, account: &AccountName, image: &Digest) -> Result<bool, Fault> {
+        Ok(self.shared.handle.read(|view| build::pin(view, account, image))?.is_some())
     }
 
     /// Pairs each digest with the image's size, as the archive command requires.
