@@ -208,7 +208,7 @@ async fn a_platform_is_not_fixed_until_its_successor_is_added() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn all_admitted_images_of_one_repository_are_in_use() {
     let fixture = Fixture::start().await;
-    let first = fixture.add_build("shop/app", &["1.0.0"], &[]).await;
+    let first = fixture.add_build("shop/app", &["1.0.0"], &[DJANGO]).await;
     let second = fixture.add_build("shop/app", &["1.0.1"], &[]).await;
     let webhook =
         admission::webhook(&fixture.node, json!([{"name": "all", "mode": "analysis"}]), "block")

@@ -61,6 +61,8 @@ pub(super) struct ImageResult {
     pub(super) rule: String,
     /// Set if the image is blocked because of its verdict.
     pub(super) stopped: Option<StoppedImage>,
+    /// The name and digest of the first analyzed platform, also if the rule needs no verdict.
+    pub(super) analyzed: Option<(String, Digest)>,
     /// The verdict of each evaluated platform.
     pub(super) verdicts: Vec<Evaluation>,
 }
@@ -71,6 +73,7 @@ pub(super) struct Progress {
     /// The reference's current digest, which may be that of an image index.
     resolved: Option<Digest>,
     evaluated: Option<Digest>,
+    analyzed: Option<(String, Digest)>,
     /// The repository and the digest that the workload pulls.
     pub(super) location: Option<Location>,
     /// Set if the image denylist selects the reference or one of its images.
@@ -218,6 +221,7 @@ async fn evaluate_under_rule(
         pin: None,
         rule: rule.to_owned(),
         stopped: None,
+        analyzed: None,
         verdicts: Vec::new(),
     };
     let Some(rule) = rule else {
@@ -244,8 +248,8 @@ async fn evaluate_under_rule(
     let is_pinned = rule.pin != Pin::Off && outcome < Outcome::Block && !image.contains('@');
     let pin = progress.resolved.filter(|_| is_pinned).map(|digest| (rule.pin, digest));
     let stopped = progress.stopped.filter(|_| outcome == Outcome::Block && rule.failed == outcome);
-    let Progress { evaluated: digest, verdicts, .. } = progress;
-    ImageResult { digest, pin, stopped, verdicts, ..result(outcome, reason, &rule.name) }
+    let Progress { evaluated: digest, analyzed, verdicts, .. } = progress;
+    ImageResult { digest, pin, stopped, analyzed, verdicts, ..result(outcome, reason, &rule.name) }
 }
 
 /// Records each result in `progress`, because the deadline may pass before the last platform.
@@ -290,6 +294,10 @@ async fn evaluate_platforms(
                     Some(names) => names,
                     None => names.insert(PolicyNames::new(cx, &image, reference.as_ref())?),
                 };
+                if progress.analyzed.is_none() {
+                    progress.analyzed = names.tags.first().map(|name| (name.clone(), digest));
+                }
+
                 let result = apply_rule(cx, review, rule, &image, names, progress).await?;
 
                 if result.failure().is_none() {

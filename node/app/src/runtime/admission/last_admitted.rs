@@ -7,7 +7,6 @@ use crate::limits::DECISIONS_WAITING_MAX;
 use kedge_actors::checks::names::Name;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::time::{HOUR_MS, Timestamp};
-use kedge_model::evaluation::Evaluation;
 use kedge_model::limits::BUILDS_MARKED_MAX;
 use kedge_model::tokens::{AccountName, Caller};
 use kedge_model::usage::{Change, LEVEL, LastAdmission};
@@ -19,35 +18,30 @@ use std::collections::HashMap;
 pub(super) struct LastAdmittedQueue(Mutex<HashMap<(AccountName, Digest), LastAdmission>>);
 
 impl LastAdmittedQueue {
-    /// `verdicts` has one verdict for each image of a workload.
+    /// `images` has the name and digest of each image of a workload.
     pub(super) fn push<'a>(
         &self,
+        account: &AccountName,
         webhook: &str,
         namespace: &str,
-        verdicts: impl Iterator<Item = &'a Evaluation>,
+        images: impl Iterator<Item = &'a (String, Digest)>,
         at: Timestamp,
     ) {
         let mut counts: HashMap<String, usize> = HashMap::new();
         let mut pending = self.0.lock();
 
-        for verdict in verdicts {
+        for (tag, image) in images {
             // The names of pods and jobs change with each rollout, so the repository stands for the workload.
-            let repository = Name::of_full_tag(&verdict.tag).full_repository();
+            let repository = Name::of_full_tag(tag).full_repository();
             let count = counts.entry(repository.clone()).or_default();
             let slot = slot(webhook, namespace, &repository, *count);
             *count += 1;
 
             if pending.len() >= DECISIONS_WAITING_MAX {
-                tracing::warn!(
-                    tag = verdict.tag,
-                    "admitted image not marked as in use: queue is full"
-                );
+                tracing::warn!(tag, "admitted image not marked as in use: queue is full");
                 return;
             }
-            pending.insert(
-                (verdict.account.clone(), slot),
-                LastAdmission { slot, image: verdict.digest, at },
-            );
+            pending.insert((account.clone(), slot), LastAdmission { slot, image: *image, at });
         }
     }
 }
