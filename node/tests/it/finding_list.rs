@@ -5,7 +5,6 @@ mod assets;
 mod builds;
 mod export;
 mod fixture;
-mod github;
 mod identity;
 mod messages;
 mod month;

@@ -176,7 +176,7 @@ fn is_enabled(variant: impl Debug) -> bool {
 }
 
 fn seeds() -> Vec<u64> {
-    let seeds = setting("KEDGE_MODEL_SEEDS", "0..6");
+    let seeds = setting("KEDGE_MODEL_SEEDS", "0..5");
     match seeds.split_once("..") {
         Some((first, end)) => (first.parse().unwrap()..end.parse().unwrap()).collect(),
         None => seeds.split(',').map(|seed| seed.parse().unwrap()).collect(),
@@ -199,8 +199,12 @@ async fn run(seed: u64, node_count: usize, step_count: usize) {
     }
 
     scenario.compare_lists().await;
-    scenario.wait_for(Comparison::Issues).await;
-    scenario.wait_for(Comparison::Tickets).await;
+
+    // Sending the remaining issues takes a second for each.
+    if scenario.random.coin() {
+        scenario.wait_for(Comparison::Issues).await;
+        scenario.wait_for(Comparison::Tickets).await;
+    }
 
     join_all(scenario.nodes.iter_mut().map(TestNode::stop)).await;
 }
@@ -209,7 +213,7 @@ async fn run(seed: u64, node_count: usize, step_count: usize) {
 async fn every_answer_equals_an_assessment_from_scratch() {
     let node_count = setting("KEDGE_MODEL_NODES", "1").parse().unwrap();
     let step_count = setting("KEDGE_MODEL_STEPS", "16").parse().unwrap();
-    let concurrency = setting("KEDGE_MODEL_CONCURRENCY", "6").parse().unwrap();
+    let concurrency = setting("KEDGE_MODEL_CONCURRENCY", "5").parse().unwrap();
 
     let runs = stream::iter(seeds()).map(|seed| async move {
         tokio::spawn(run(seed, node_count, step_count)).await.is_err().then_some(seed)

@@ -2,7 +2,7 @@
 
 use super::DJANGO;
 use super::fixture::{Fixture, column, delete, get, post, put, python_image, text};
-use super::github::FakeGitHub;
+use crate::github::FakeGitHub;
 use kedge_model::alert::{CLOSED_EVENT, OPENED_EVENT};
 use kedge_state::alert::series;
 use kedge_state::{notification, usage};

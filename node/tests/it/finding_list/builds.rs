@@ -1,8 +1,8 @@
 //! Retired builds, and what they do to alerts, tickets and the weekly report.
 
 use super::fixture::{Fixture, column, delete, get, post, put, text, with_python};
-use super::github::FakeGitHub;
 use super::{DJANGO, REQUESTS};
+use crate::github::FakeGitHub;
 use kedge_artifact::time::DAY_MS;
 use kedge_state::ledger;
 use kedge_testkit::image::ImageBuilder;

@@ -1,9 +1,9 @@
 //! A finding stays the same finding under another name, and is fixed only with evidence.
 
 use super::fixture::{Fixture, column, delete, get, post, put, python_image, with_python};
-use super::github::FakeGitHub;
 use super::triage::accept;
 use super::{DJANGO, REQUESTS};
+use crate::github::FakeGitHub;
 use kedge_actors::estate::finding_list::{AssetFilter, TicketFindings};
 use kedge_artifact::package::PackageKind;
 use kedge_artifact::time::DAY_MS;

@@ -1,7 +1,7 @@
 //! The content of messages about a new vulnerability.
 
 use super::fixture::{Fixture, get, post, put, text};
-use super::github::FakeGitHub;
+use crate::github::FakeGitHub;
 use crate::notifications::{Received, receiver};
 use kedge_artifact::time::DAY_MS;
 use kedge_model::alert::OPENED_EVENT;

@@ -4,7 +4,7 @@
 
 use super::DJANGO;
 use super::fixture::{Fixture, column, post, put};
-use super::github::FakeGitHub;
+use crate::github::FakeGitHub;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::time::{DAY_MS, HOUR_MS};
 use serde_json::{Value, json};

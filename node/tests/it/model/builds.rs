@@ -96,6 +96,12 @@ impl Scenario {
 
     pub(super) async fn upgrade_release(&mut self) {
         let (name, earlier) = self.pick_tag_with(&[Package::Libssl3, Package::Libssl3t64]);
+        let open = self.world.open(&self.world.images[earlier], name.repository);
+        let renamed = open.iter().find(|finding| finding.package.renamed() != finding.package);
+        if let Some(finding) = renamed.filter(|_| self.random.coin()) {
+            self.open_ticket(name.repository, finding.advisory).await;
+        }
+
         let packages = self.world.images[earlier].packages.iter().map(|it| it.renamed()).collect();
         let image = self.add_build(packages, name).await;
 

@@ -168,7 +168,7 @@ impl Scenario {
             Change::AddException => self.add_exception().await,
             Change::AddDecision => self.add_decision().await,
             Change::ToggleAnnotation => self.toggle_annotation().await,
-            Change::OpenTicket => self.open_ticket().await,
+            Change::OpenTicket => self.open_any_ticket().await,
             Change::DeleteWaiver => self.delete_waiver().await,
             Change::ToggleCorrection => self.toggle_correction().await,
             Change::Run => self.deploy().await,

@@ -1,7 +1,7 @@
 //! Tickets follow their findings, and none closes as fixed while an image in use has the finding.
 
 use super::Scenario;
-use super::advisories::{Finding, Package};
+use super::advisories::{Advisory, Finding, Package};
 use super::answers::{Comparison, Differences};
 use super::world::World;
 use serde_json::json;
@@ -64,17 +64,20 @@ impl Ticket {
 }
 
 impl Scenario {
-    pub(super) async fn open_ticket(&mut self) {
+    pub(super) async fn open_any_ticket(&mut self) {
         let (name, image) = self.pick_tag();
-        let repository = name.repository;
-        let open = self.world.open(&self.world.images[image], repository);
-        let Some(Finding { advisory, .. }) = self.pick(&open) else { return };
+        let open = self.world.open(&self.world.images[image], name.repository);
+        if let Some(finding) = self.pick(&open) {
+            self.open_ticket(name.repository, finding.advisory).await;
+        }
+    }
 
+    pub(super) async fn open_ticket(&mut self, repository: &'static str, advisory: Advisory) {
         let selected = self.world.open_in(repository, advisory.number);
         if selected.is_empty() {
             return;
         }
-        self.note(format!("{} in {repository}", advisory.displayed_id()));
+        self.note(format!("ticket for {} in {repository}", advisory.displayed_id()));
 
         // A package that the repository has already, and that is not selected, replaces nothing.
         let images = self.world.current_images_of(repository);

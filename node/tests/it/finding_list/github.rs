@@ -1,3 +1,0 @@
-//! The mock of GitHub.
-
-pub(super) use crate::github::FakeGitHub;
