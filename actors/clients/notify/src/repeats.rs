@@ -2,6 +2,7 @@
 //! and add a finding, and the alert states all three.
 
 use crate::message::{Resource, Topic};
+use crate::title::title;
 use kedge_model::alert::{CLOSED_EVENT, OPENED_EVENT};
 use kedge_model::notification::{IMAGE_VERDICT_EVENT, VULNERABILITIES_EVENT};
 use kedge_model::triage::NEW_FINDINGS_EVENT;
@@ -14,8 +15,8 @@ pub(crate) fn remove_repeats(topics: &mut Vec<Topic>) {
     let opened = find(OPENED_EVENT);
     let closed = find(CLOSED_EVENT);
 
-    topics.retain(|topic| match topic.event.as_str() {
-        IMAGE_VERDICT_EVENT => !repeats_verdicts(topic, opened.as_ref(), closed.as_ref()),
+    topics.retain_mut(|topic| match topic.event.as_str() {
+        IMAGE_VERDICT_EVENT => keep_other_verdicts(topic, opened.as_ref(), closed.as_ref()),
         VULNERABILITIES_EVENT | NEW_FINDINGS_EVENT => {
             !opened.as_ref().is_some_and(|alerts| repeats_findings(topic, alerts))
         }
@@ -34,13 +35,18 @@ fn is_same_image(left: &Resource, right: &Resource) -> bool {
     is_same && left.account == right.account
 }
 
-/// Returns true if each changed verdict has opened or closed an alert. Of long lists, only the counts
-/// can be compared.
-fn repeats_verdicts(verdicts: &Topic, opened: Option<&Topic>, closed: Option<&Topic>) -> bool {
+/// Removes the verdicts that have opened or closed an alert, and returns true if others remain. A further
+/// build of a failing line has no message about its alert.
+fn keep_other_verdicts(
+    verdicts: &mut Topic,
+    opened: Option<&Topic>,
+    closed: Option<&Topic>,
+) -> bool {
+    let is_long = verdicts.more_resources > 0;
     let has_alert = |verdict: &Resource| {
         let alerts = if verdict.note.ends_with("pass") { closed } else { opened };
         alerts.is_some_and(|alerts| {
-            alerts.more_resources > 0
+            (is_long && alerts.more_resources > 0)
                 || alerts
                     .resources
                     .iter()
@@ -48,8 +54,20 @@ fn repeats_verdicts(verdicts: &Topic, opened: Option<&Topic>, closed: Option<&To
         })
     };
 
-    let alert_count: u32 = opened.iter().chain(&closed).map(|alerts| alerts.count).sum();
-    verdicts.count <= alert_count && verdicts.resources.iter().all(has_alert)
+    // Of a long list, only the count can be compared.
+    if is_long {
+        let alert_count: u32 = opened.iter().chain(&closed).map(|alerts| alerts.count).sum();
+        return verdicts.count > alert_count || !verdicts.resources.iter().all(has_alert);
+    }
+
+    // The details belong to the first verdict.
+    if verdicts.resources.first().is_some_and(has_alert) {
+        verdicts.details.clear();
+    }
+    verdicts.resources.retain(|verdict| !has_alert(verdict));
+    verdicts.count = u32::try_from(verdicts.resources.len()).unwrap_or(u32::MAX);
+    verdicts.title = title(verdicts);
+    verdicts.count > 0
 }
 
 /// Returns true if the alerts name each vulnerability of a topic in each of its assets.
@@ -124,11 +142,24 @@ mod tests {
     }
 
     #[test]
+    fn a_list_of_verdicts_keeps_only_the_images_without_an_alert() {
+        let mut topics = blocked_image();
+        let name = "another:1".to_owned();
+        let other = Resource { id: name.clone(), name, ..topics[1].resources[0].clone() };
+        topics[1].resources.push(other.clone());
+        topics[1].count = 2;
+
+        remove_repeats(&mut topics);
+        assert_eq!(topics[1].resources, [other]);
+        assert!(topics[1].title.ends_with(": another:1"), "{}", topics[1].title);
+    }
+
+    #[test]
     fn verdicts_without_an_alert_remain() {
         let changes: [fn(&mut [Topic]); 3] = [
             |topics| topics[1].resources[0].note = "fail -> pass".into(),
             |topics| topics[1].resources[0].id = "another:1".into(),
-            |topics| topics[1].count = 2,
+            |topics| (topics[1].count, topics[1].more_resources) = (2, 1),
         ];
         for change in changes {
             assert_eq!(remaining(change), [OPENED_EVENT, IMAGE_VERDICT_EVENT]);
