@@ -312,6 +312,7 @@ mod tests {
             pin: None,
             rule: String::new(),
             stopped: None,
+            analyzed: None,
             verdicts: Vec::new(),
         };
         let combine = |results: &[ImageResult]| combine(results, &pod_review("a"));
@@ -346,6 +347,7 @@ mod tests {
             pin: Some((pin, digest)),
             rule: "all".to_owned(),
             stopped: None,
+            analyzed: None,
             verdicts: Vec::new(),
         };
         let pinned = format!("a:1@{digest}");
