@@ -197,15 +197,17 @@ fn compare(old: &Group, new: &Group, fate: &dyn Fn(u64) -> Fate) -> Movement {
         let closed = before.open.saturating_sub(count.open);
 
         // These were opened and accepted in the same period. A further build that arrives with an
-        // accepted finding opens nothing, so only the repository's first one counts.
+        // accepted finding opens nothing. Only the repository's first one counts, and those that were
+        // open before, whose place in the count the build may have taken.
         let mut accepted = u64::from(count.accepted.saturating_sub(before.accepted + closed));
         if has_arrivals {
-            accepted = accepted.min(u64::from(before.open + before.accepted == 0));
+            let is_first = before.open + before.accepted == 0;
+            accepted = accepted.min(u64::from(before.open - closed) + u64::from(is_first));
         }
 
         let added = u64::from(count.open.saturating_sub(before.open));
         movement.opened += added + accepted;
-        movement.copied += if has_arrivals && before.open > 0 { added } else { 0 };
+        movement.copied += if has_arrivals && before.open > 0 { added + accepted } else { 0 };
         movement.accepted += accepted;
     }
 
@@ -354,6 +356,16 @@ mod tests {
         );
         let first = movement(group("shop", &[1], 0, 0), rebuilt());
         assert_eq!(first, Movement { opened: 1, accepted: 1, ..none });
+    }
+
+    #[test]
+    fn an_acceptance_counts_while_two_builds_of_another_line_are_current() {
+        let during = || group("shop", &[1, 2, 3], 2, 1);
+        let mut week = movement(group("shop", &[1, 2], 2, 0), during());
+        week.extend(&movement(during(), group("shop", &[1, 3], 1, 1)));
+
+        week.cancel_copies();
+        assert_eq!(week, Movement { accepted: 1, ..Movement::default() });
     }
 
     #[test]
