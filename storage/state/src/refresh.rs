@@ -98,7 +98,7 @@ pub(crate) fn record(
     if command.done.is_some() && command.done <= known {
         return reject(RejectionCode::JobState, message::refresh_already_recorded());
     }
-    let cause = notification::refresh_cause(held.id);
+    let cause = notification::refresh_cause(&held);
     for (index, change) in command.changes.iter().enumerate() {
         let found = news.get(index).map(|news| EventContext {
             cause: &cause,

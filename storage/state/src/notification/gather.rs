@@ -7,26 +7,27 @@ use crate::apply::{Result, Work};
 use crate::row;
 use kedge_artifact::time::Timestamp;
 use kedge_model::alert::{CLOSED_EVENT, OPENED_EVENT};
+use kedge_model::job::Job;
 use kedge_model::limits::{GATHER_MS, GATHER_MS_MAX, TOPICS_MAX};
 use kedge_model::notification::{
     CHANGES_LEVEL, Delivery, Endpoint, EndpointState, OpenDelivery, Rhythm, Topic,
     VULNERABILITIES_EVENT,
 };
 use kedge_model::source::VERDICT_EVENT;
-use kedge_model::tokens::JobId;
 use kedge_model::triage::NEW_FINDINGS_EVENT;
 
 /// The group of the message, unless a refresh holds it.
 const GROUP: &str = "changes";
-const REFRESH_PREFIX: &str = "refresh ";
+/// The start of each [`refresh_cause`].
+const REFRESH_PREFIX: &str = "refresh";
 
 /// The event types of a change. They leave room for one topic of a team or saved view.
 const EVENTS: [&str; TOPICS_MAX - 1] =
     [OPENED_EVENT, CLOSED_EVENT, topic::VERDICT, VERDICT_EVENT, VULNERABILITIES_EVENT];
 
 /// Returns the group of the messages that wait for the end of a refresh.
-pub(crate) fn refresh_cause(job: JobId) -> String {
-    format!("{REFRESH_PREFIX}{job}")
+pub(crate) fn refresh_cause(job: &Job) -> String {
+    format!("refresh {}", job.id)
 }
 
 fn applies(work: &Work<'_, '_>, endpoint: &Endpoint) -> bool {
