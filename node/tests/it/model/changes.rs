@@ -4,6 +4,7 @@ use super::advisories::{Advisory, Database, PYTHON_PACKAGES};
 use super::answers::Comparison;
 use super::world::{Asset, Name, Policy, SOURCE_HOST, SOURCE_REPOSITORY};
 use super::{Scenario, documents, is_enabled, text};
+use kedge_actors::limits::DELIVERY_LEASE_MS;
 use kedge_artifact::time::{HOUR_MS, Timestamp};
 use reqwest::Method;
 use serde_json::json;
@@ -190,7 +191,12 @@ impl Scenario {
                 self.pass_hours(1).await;
                 self.world.running = None;
             }
-            Change::Restart => self.nodes[self.selected].restart().await,
+            Change::Restart => {
+                self.nodes[self.selected].restart().await;
+
+                // An interrupted delivery is repeated when its lease expires.
+                self.clock.add_ms(DELIVERY_LEASE_MS);
+            }
         }
         self.observe_tickets();
     }
