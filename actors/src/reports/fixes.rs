@@ -184,19 +184,31 @@ impl Means {
     }
 }
 
-/// Returns the tag's analyzed images, oldest first, and the number that are unavailable.
-fn history(
+/// Returns the tag's analyzed images, oldest first, and the number that are unavailable. If the tag has had
+/// an image index, each platform has its own history, because one platform fixes nothing in another.
+fn histories(
     view: &dyn View,
     tag: &Tag,
     order: &ReportContext,
-) -> Result<(Vec<TagImage>, usize), StateError> {
+) -> Result<Vec<(Vec<TagImage>, usize)>, StateError> {
     let mut images = Vec::new();
     for (digest, since) in tag.history.iter().rev() {
         let image = image::brief(view, &order.account, digest)?;
-        images.extend(image.and_then(|image| image.result).map(|_| (*since, *digest)));
+        images.extend(image.filter(|image| image.result.is_some()).map(|image| (*since, image)));
     }
-    let missing = tag.history.len() - images.len();
-    Ok((images, missing))
+    let mut missing = tag.history.len() - images.len();
+
+    let has_index = images.iter().any(|(_, image)| image.parent_digest != image.digest);
+    let mut by_platform: BTreeMap<_, Vec<TagImage>> = BTreeMap::new();
+    for (since, image) in &images {
+        let platform = has_index.then_some(&image.platform);
+        by_platform.entry(platform).or_default().push((*since, image.digest));
+    }
+
+    if by_platform.is_empty() {
+        return Ok(vec![(Vec::new(), missing)]);
+    }
+    Ok(by_platform.into_values().map(|images| (images, std::mem::take(&mut missing))).collect())
 }
 
 /// Returns the name of each current source or SBOM with its uploads, oldest first. Other branches
@@ -247,14 +259,16 @@ pub(super) async fn write(
     series.extend(source_histories(&current, &estate.all_sources(&order.account).await?));
     let last = tags.len() + series.len();
     for place in 0..last {
-        let (name, (images, missing)) = if let Some(tag) = tags.get(place) {
-            (name(tag), shared.handle.read(|view| history(view, tag, order))?)
+        let (name, histories) = if let Some(tag) = tags.get(place) {
+            (name(tag), shared.handle.read(|view| histories(view, tag, order))?)
         } else {
             let (name, uploads) = std::mem::take(&mut series[place - tags.len()]);
-            (name, (uploads, 0))
+            (name, vec![(uploads, 0)])
         };
-        count += images.len();
-        waiting.push((name, images, missing));
+        for (images, missing) in histories {
+            count += images.len();
+            waiting.push((name.clone(), images, missing));
+        }
         if count < REPORT_IMAGES_AT_A_TIME && place + 1 < last {
             continue;
         }

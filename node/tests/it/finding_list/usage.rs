@@ -201,6 +201,12 @@ async fn a_platform_is_not_fixed_until_its_successor_is_added() {
     post(&fixture.node.admin, "/v2/images?kedge_platforms=linux/amd64", &request).await;
     assert_eq!(fixed_count(&fixture).await, 0);
 
+    let path = "/kedge/v1/report-templates/time-to-fix/report?format=json";
+    let report = get(&fixture.node.admin, path).await;
+    let rows = report["rows"].as_array().unwrap();
+    assert!(!rows.is_empty(), "{report}");
+    assert!(rows.iter().all(|row| row["fixed"].is_null()), "{report}");
+
     add_all_platforms(&fixture, &name, &fixed).await;
     assert_ne!(fixed_count(&fixture).await, 0);
 }
