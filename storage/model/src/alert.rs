@@ -16,6 +16,8 @@ pub const LEVEL: u32 = 8;
 pub const SERIES_LEVEL: u32 = 23;
 /// The first cluster version in which an alert that closes says that the new verdict is incomplete.
 pub const INCOMPLETE_LEVEL: u32 = 24;
+/// The first cluster version in which an alert that closes names a platform that was not added again.
+pub const OMITTED_PLATFORM_LEVEL: u32 = 25;
 
 pub const OPENED_EVENT: &str = "user.alert.opened";
 pub const CLOSED_EVENT: &str = "user.alert.closed";

@@ -17,8 +17,8 @@ use crate::row::{self, StateError, rows};
 use crate::{image, notification, refresh, team_role};
 use kedge_artifact::digest::Digest;
 use kedge_model::alert::{
-    Alert, Answer, CLOSED_EVENT, Change, Closed, Edit, INCOMPLETE_LEVEL, LEVEL, OPENED_EVENT,
-    PendingAlert, SERIES_LEVEL, Series, SeriesId, UnusedTag,
+    Alert, Answer, CLOSED_EVENT, Change, Closed, Edit, INCOMPLETE_LEVEL, LEVEL,
+    OMITTED_PLATFORM_LEVEL, OPENED_EVENT, PendingAlert, SERIES_LEVEL, Series, SeriesId, UnusedTag,
 };
 use kedge_model::evaluation::{Action, Evaluation};
 use kedge_model::event::EventLevel;
@@ -176,14 +176,7 @@ fn settle(work: &mut Work<'_, '_>, account: &AccountName, tag: &str, policy: &st
         }
         (TagStatus::Passes, None) => None,
         (TagStatus::Passes, Some(alert)) => {
-            let is_incomplete =
-                work.knows(INCOMPLETE_LEVEL) && status::has_gaps(&work.txn, account, tag, policy)?;
-            let reason = if is_incomplete {
-                message::alert_verdict_incomplete().to_string()
-            } else {
-                PASSES.to_owned()
-            };
-            Some((alert, reason))
+            Some((alert, passing_reason(work, account, tag, policy)?))
         }
         (TagStatus::Gone(reason), known) => known.map(|alert| (alert, reason)),
     };
@@ -196,6 +189,24 @@ fn settle(work: &mut Work<'_, '_>, account: &AccountName, tag: &str, policy: &st
         Some(_) | None => {}
     }
     Ok(())
+}
+
+/// Returns why the alert of a tag closes when none of its images fails.
+fn passing_reason(
+    work: &Work<'_, '_>,
+    account: &AccountName,
+    tag: &str,
+    policy: &str,
+) -> Read<String> {
+    if work.knows(OMITTED_PLATFORM_LEVEL)
+        && let Some(platform) = status::omitted_platform(&work.txn, account, tag, policy)?
+    {
+        return Ok(message::alert_platform_omitted(&platform).to_string());
+    }
+    if work.knows(INCOMPLETE_LEVEL) && status::has_gaps(&work.txn, account, tag, policy)? {
+        return Ok(message::alert_verdict_incomplete().to_string());
+    }
+    Ok(PASSES.to_owned())
 }
 
 /// Returns the alert that is stored under a tag, whether it is open or a user closed it.

@@ -26,6 +26,8 @@ pub struct AssetFilter {
     pub namespaces: Option<Arc<Namespaces>>,
     /// Waits for the labels and base images of all images, even if no filter here needs them.
     pub needs_details: bool,
+    /// Also matches the older images whose platform was not added again.
+    pub needs_missing_platforms: bool,
     /// The only teams whose assets the caller may see; `None` for all assets.
     pub visible_teams: Option<Vec<String>>,
     /// Empty matches all.

@@ -55,8 +55,8 @@ impl Estate {
         decisions: HashSet<u64>,
         with_departures: bool,
     ) -> Result<HashMap<u64, TicketFindings>, Fault> {
-        let (cache, data) = self.completed(account, assets).await?;
-        let assets = assets.clone();
+        let assets = AssetFilter { needs_missing_platforms: true, ..assets.clone() };
+        let (cache, data) = self.completed(account, &assets).await?;
         let handle = self.indexer.shared.handle.clone();
         let account = account.clone();
 
@@ -172,10 +172,11 @@ fn count<'a>(
         }
     }
 
-    if !gone.entries.is_empty() {
+    if !gone.subjects.is_empty() {
         let older = table.in_same_repositories(&followed_assets) - current;
         let missing = table.on_missing_platforms(&older, current);
-        findings.is_partial |= gone.entries.iter().any(|entry| entry.is_in_any(&missing));
+        findings.is_partial |= gone.entries.iter().any(|entry| entry.is_in_any(&missing))
+            || !cache.pending(&missing).is_empty();
     }
     (findings, gone)
 }

@@ -61,9 +61,10 @@ pub struct DayList {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(ToSchema))]
 pub struct FindingChanges {
-    /// Seven days ago, or when kedge began to record changes.
+    /// Seven days ago. Later if kedge began to record changes since then, and earlier if it was not
+    /// running then.
     pub since: Timestamp,
-    /// False if kedge began to record changes less than seven days ago.
+    /// Whether `since` is seven days ago.
     pub full_week: bool,
     pub opening: u64,
     /// New, returned, reopened, or now rated at least high.

@@ -99,7 +99,7 @@ pub(crate) async fn week(cx: &Context, reader: &Reader) -> Result<Option<Week>, 
 
     let start = cx.now().plus_ms(-7 * DAY_MS);
     let movements = cx.system().estate().movements(&reader.account, &reader.assets, start).await?;
-    Ok(movements.map(|movements| Week { is_full: movements.since <= start, movements }))
+    Ok(movements.map(|movements| Week { is_full: movements.since == start, movements }))
 }
 
 /// Returns the daily counts, newest first.

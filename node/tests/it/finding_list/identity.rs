@@ -2,6 +2,7 @@
 
 use super::fixture::{Fixture, column, delete, get, post, put, python_image, with_python};
 use super::triage::accept;
+use super::waivers::correction;
 use super::{DJANGO, REQUESTS};
 use crate::github::FakeGitHub;
 use kedge_actors::estate::finding_list::{AssetFilter, TicketFindings};
@@ -10,7 +11,7 @@ use kedge_artifact::time::DAY_MS;
 use kedge_model::first_seen::FindingKey;
 use kedge_model::tokens::AccountName;
 use kedge_state::first_seen;
-use kedge_testkit::image::{DEBIAN_12, ImageBuilder, dpkg_status};
+use kedge_testkit::image::{DEBIAN_12, Image, ImageBuilder, dpkg_status};
 use serde_json::{Value, json};
 
 const REPOSITORY: &str = "shop/web";
@@ -280,6 +281,39 @@ async fn the_ledger_counts_no_fix_while_an_older_build_runs() {
 
     fixture.add_image(REPOSITORY, &python_image(&[REQUESTS])).await;
     assert_eq!(fixture.fixed_this_week().await, 0);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_omitted_platform_is_no_fix_for_its_ticket_alert_or_week() {
+    let mut fixture = Fixture::start().await;
+    let arm = with_python(ImageBuilder::new().architecture("arm64"), &[DJANGO]).build();
+    let add_index = async |fixture: &Fixture, amd: &Image, platforms: &str| {
+        fixture.registry.push(REPOSITORY, "amd", amd);
+        fixture.registry.push(REPOSITORY, "arm", &arm);
+        let (name, _) = fixture.registry.push_index(REPOSITORY, "live", &[amd, &arm]);
+
+        let request = json!({"source": {"tag": {"pull_string": name}}});
+        let path = format!("/v2/images?kedge_platforms={platforms}");
+        post(&fixture.node.admin, &path, &request).await;
+        fixture.node.wait_analyzed(&amd.manifest.digest).await;
+    };
+
+    add_index(&fixture, &python_image(&[("six", "1")]), "all").await;
+    fixture.expect_alerts(&[&arm.manifest.digest]).await;
+    fixture.record_day(&json!(1)).await;
+    let github = fixture.create_ticket("package=django").await;
+
+    add_index(&fixture, &python_image(&[("six", "2")]), "linux/amd64").await;
+    fixture.expect_alerts(&[]).await;
+    let closed = get(&fixture.node.admin, "/kedge/v1/alerts?state=closed").await.to_string();
+    assert!(closed.contains("was not checked on linux/arm64"), "{closed}");
+    assert_eq!(fixture.fixed_this_week().await, 0);
+
+    // A correction discards the table, which then has only the current images.
+    post(&fixture.node.admin, "/v2/corrections", &correction("flask")).await;
+    fixture.node.restart().await;
+    assert!(fixture.ticket_findings().await.is_partial);
+    assert_eq!(github.comments(), Vec::<String>::new());
 }
 
 #[tokio::test]

@@ -20,7 +20,7 @@ fn vex(vulnerability: &str, purl: &str) -> Value {
         "timestamp": "2026-01-01T00:00:00Z", "version": 1, "statements": [statement]})
 }
 
-fn correction(package: &str) -> Value {
+pub(super) fn correction(package: &str) -> Value {
     let fields = [json!({"field_name": "package", "field_value": package})];
     json!({"type": "package", "match": {"type": "python", "field_matches": fields},
         "replace": [{"field_name": "version", "field_value": "99"}]})

@@ -2,6 +2,9 @@
 
 use super::fixture::{Fixture, delete, get, post, put, python_image, text};
 use super::{DJANGO, FLASK, REQUESTS};
+use kedge_artifact::time::{DAY_MS, Timestamp};
+use kedge_model::tokens::AccountName;
+use kedge_state::ledger;
 use kedge_testkit::node::{Client, TestNode};
 use kedge_testkit::registry::FakeRegistry;
 use serde_json::{Value, json};
@@ -126,6 +129,31 @@ async fn the_daily_count_includes_a_running_image_whose_tag_has_moved() {
         list["days"][0]["critical"] == 2
     };
     fixture.node.admin.until(DAYS, is_recorded).await;
+}
+
+#[tokio::test]
+async fn after_a_downtime_the_changes_name_their_real_beginning() {
+    let fixture = Fixture::start().await;
+    let admin = &fixture.node.admin;
+    let clock = &fixture.node.config().clock_offset;
+    let baseline = || {
+        let handle = fixture.node.node().handle();
+        handle.read(|view| ledger::baseline(view, AccountName::admin())).unwrap()
+    };
+
+    // The node distrusts a clock that jumps ahead, so the downtime begins in the past.
+    clock.add_ms(-16 * DAY_MS);
+    fixture.add_image("shop/web", &python_image(&[DJANGO])).await;
+    admin.until("/v2/status", |_| baseline().is_some()).await;
+    let stopped_at = baseline().unwrap().at;
+    fixture.add_image("data/etl", &python_image(&[DJANGO])).await;
+    clock.add_ms(16 * DAY_MS);
+
+    let report = admin.until(REPORT, |report| report["changes"]["closing"] == 2).await;
+    let since: Timestamp = text(&report["changes"]["since"]).parse().unwrap();
+    assert_eq!(since, stopped_at);
+    assert_eq!(report["changes"]["full_week"], false);
+    assert_eq!(report["figures"][2]["change"], Value::Null);
 }
 
 #[tokio::test]

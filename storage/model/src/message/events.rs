@@ -7,6 +7,8 @@ messages! {
     alert_closed() = "alert closed";
     alert_verdict_incomplete() =
         "the newest verdict no longer fails, but it is incomplete, so the cause may remain";
+    alert_platform_omitted(platform) =
+        "the newest build was not checked on {platform}, so the cause may remain";
 
     analysis_completed() = "image analysis completed";
 

@@ -4,6 +4,7 @@ use super::{Read, bounded, of_tag, settle_tag};
 use crate::apply::{Result, Work};
 use crate::{build, evaluation, image, policy, row, tag, triage, usage, verdict, version};
 use kedge_artifact::digest::Digest;
+use kedge_artifact::image::Platform;
 use kedge_model::alert::{SERIES_LEVEL, UnusedTag};
 use kedge_model::evaluation::{Action, Evaluation};
 use kedge_model::limits::{BUILDS_MARKED_MAX, IMAGE_PLATFORMS_LOOK_MAX};
@@ -128,14 +129,52 @@ pub(super) fn has_gaps(
     Ok(false)
 }
 
-/// Returns the images that a tag points to: several for an image index.
-pub fn newest_push(view: &dyn View, account: &AccountName, tag: &str) -> Read<Vec<Digest>> {
+/// Returns a platform on which the tag last failed, and that was not added from its newest index.
+pub(super) fn omitted_platform(
+    view: &dyn View,
+    account: &AccountName,
+    tag: &str,
+    policy: &str,
+) -> Read<Option<Platform>> {
+    let mut newest_index = None;
+    let mut newer_platforms = Vec::new();
+
+    for digest in recent_images(view, account, tag)? {
+        let Some(image) = image::brief(view, account, &digest)? else { continue };
+
+        // A single manifest was the tag's only platform, so it replaced all earlier ones.
+        if image.parent_digest == digest {
+            break;
+        }
+
+        let is_earlier = *newest_index.get_or_insert(image.parent_digest) != image.parent_digest;
+        if is_earlier
+            && !newer_platforms.contains(&image.platform)
+            && let Some(verdict) = evaluation::latest(view, account, &digest, tag, policy)?
+            && verdict.action == Action::Stop
+        {
+            return Ok(Some(image.platform));
+        }
+        newer_platforms.push(image.platform);
+    }
+    Ok(None)
+}
+
+/// Returns the last images that a tag has pointed to, newest first.
+fn recent_images(view: &dyn View, account: &AccountName, tag: &str) -> Read<Vec<Digest>> {
     let Some((registry, repository, name)) = split(tag) else { return Ok(Vec::new()) };
     let Some(tag) = tag::tag(view, account, registry, repository, name)? else {
         return Ok(Vec::new());
     };
-    let (mut images, mut index) = (Vec::new(), None);
-    for (digest, _) in tag.history.into_iter().take(IMAGE_PLATFORMS_LOOK_MAX) {
+
+    Ok(tag.history.into_iter().take(IMAGE_PLATFORMS_LOOK_MAX).map(|(digest, _)| digest).collect())
+}
+
+/// Returns the images that a tag points to: several for an image index.
+pub fn newest_push(view: &dyn View, account: &AccountName, tag: &str) -> Read<Vec<Digest>> {
+    let mut images = Vec::new();
+    let mut index = None;
+    for digest in recent_images(view, account, tag)? {
         let Some(image) = image::brief(view, account, &digest)? else { continue };
         if *index.get_or_insert(image.parent_digest) != image.parent_digest {
             break;

@@ -1,5 +1,5 @@
-//! Finds the earlier findings that have left a group without a fix: through a rename, a gap or an
-//! inactive build, or while an older build is in use. Blocks.
+//! Finds the earlier findings that have left a group without a fix: through a rename, a gap, an
+//! omitted platform or an inactive build, or while an older build is in use. Blocks.
 
 use super::holdings::{Group, Holdings};
 use crate::estate::finding_list::details::prefix;
@@ -37,8 +37,13 @@ pub(super) fn add(
 
         let keys = before.iter().flat_map(|old| &old.counts).map(|count| count.key).collect();
         let earlier_assets = assets_of(table, before);
-        group.inactive_keys =
-            inactive_keys(table, &((&earlier_assets & &table.sets.inactive) - current), &keys);
+        let departed = &earlier_assets - current;
+        group.inactive_keys = keys_in(table, &(&departed & &table.sets.inactive), &keys);
+
+        let without_successor =
+            table.on_missing_platforms(&(departed - &table.sets.inactive), current);
+        group.unfixed_keys.extend(keys_in(table, &without_successor, &keys));
+
         members.insert(position, earlier_assets);
         earlier_keys.insert(position, keys);
     }
@@ -82,7 +87,7 @@ fn assets_of(table: &Table, groups: &[&Group]) -> Numbers {
 }
 
 /// Returns those of `keys` that the builds `departed` may have.
-fn inactive_keys(table: &Table, departed: &Numbers, keys: &BTreeSet<u32>) -> BTreeSet<u32> {
+fn keys_in(table: &Table, departed: &Numbers, keys: &BTreeSet<u32>) -> BTreeSet<u32> {
     if departed.is_empty() {
         return BTreeSet::new();
     }

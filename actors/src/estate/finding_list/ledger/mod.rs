@@ -9,11 +9,11 @@ use super::filter::AssetFilter;
 use crate::estate::{Estate, off_thread};
 use crate::runtime::fault::Fault;
 use holdings::Holdings;
-use kedge_artifact::time::Timestamp;
+use kedge_artifact::time::{DAY_MS, Timestamp};
 use kedge_model::ledger::{Baseline, Change, LEVEL, Movement, OTHER_TEAMS};
 use kedge_model::limits::LEDGER_TEAMS_MAX;
 use kedge_model::tokens::AccountName;
-use kedge_state::{build, ledger, version};
+use kedge_state::{build, day, ledger, version};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
@@ -36,8 +36,9 @@ impl Movements {
 }
 
 impl Estate {
-    /// Returns the movements since about `start`. Returns `None` if none are recorded yet, or while
-    /// some assets are being matched. `assets` must select all current assets.
+    /// Returns the movements since about `start`, or since the last comparison before a downtime that
+    /// includes it. Returns `None` if none are recorded yet, or while some assets are being matched.
+    /// `assets` must select all current assets.
     pub async fn movements(
         &self,
         account: &AccountName,
@@ -57,7 +58,10 @@ impl Estate {
             return Ok(None);
         };
 
-        let since = periods.first().map_or(baseline.at, |period| period.start).max(start);
+        let opened_at = periods.first().map_or(baseline.at, |period| period.start);
+        let days = handle.read(|view| day::list(view, account))?;
+        let since = beginning(opened_at, start, days.iter().map(|row| i64::from(row.day)));
+
         let recorded = periods.into_iter().map(|period| period.teams.into_iter().collect());
         let mut teams = recorded.chain([latest]).reduce(joined).unwrap_or_default();
         teams.values_mut().for_each(Movement::cancel_copies);
@@ -143,6 +147,22 @@ impl Estate {
     }
 }
 
+/// Returns the time at which the counts of a baseline from `opened_at` are last known to be true, up to
+/// `start`. A comparison that finds no change stores no period, so only the daily counts, which the same
+/// task records, distinguish a quiet time from a downtime.
+fn beginning(
+    opened_at: Timestamp,
+    start: Timestamp,
+    recorded_days: impl Iterator<Item = i64>,
+) -> Timestamp {
+    // A count on the day of `start` may be from after the downtime.
+    let day_before = start.0 / DAY_MS - 1;
+    let last_day = recorded_days.filter(|day| *day <= day_before).max();
+    let compared_at = last_day.map_or(opened_at, |day| opened_at.max(Timestamp(day * DAY_MS)));
+
+    if compared_at.0 / DAY_MS < day_before { compared_at } else { opened_at.max(start) }
+}
+
 /// Appends a later period.
 fn joined(mut teams: Teams, later: Teams) -> Teams {
     // A team that a period has merged into the others has an opening count of its own later.
@@ -166,4 +186,29 @@ fn limited(teams: Teams) -> Vec<(String, Movement)> {
     teams.drain(LEDGER_TEAMS_MAX - 1..).for_each(|(_, movement)| others.add(&movement));
     teams.push((OTHER_TEAMS.to_owned(), others));
     teams
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn noon(day: i64) -> Timestamp {
+        Timestamp(day * DAY_MS + DAY_MS / 2)
+    }
+
+    #[test]
+    fn a_quiet_time_does_not_extend_the_week() {
+        assert_eq!(beginning(noon(1), noon(10), 1..=17), noon(10));
+    }
+
+    #[test]
+    fn a_downtime_extends_the_week_to_the_last_comparison() {
+        assert_eq!(beginning(noon(1), noon(10), [1, 17].into_iter()), noon(1));
+        assert_eq!(beginning(noon(1), noon(10), (1..=4).chain(10..=17)), Timestamp(4 * DAY_MS));
+    }
+
+    #[test]
+    fn a_new_ledger_shortens_the_week() {
+        assert_eq!(beginning(noon(15), noon(10), 1..=17), noon(15));
+    }
 }

@@ -90,7 +90,12 @@ fn state(severe: u64, changes: Option<&FindingChanges>) -> String {
     match changes {
         Some(changes) if changes.closed > changes.fixed => {
             let fixed = if changes.fixed == 0 { "0 fixed, " } else { "" };
-            format!("{open} ({} new, {fixed}{})", number(changes.opened), causes(changes))
+            let since = if changes.full_week {
+                String::new()
+            } else {
+                format!(" since {}", month_and_day(&date(changes.since)))
+            };
+            format!("{open} ({} new, {fixed}{}{since})", number(changes.opened), causes(changes))
         }
         Some(changes) if changes.full_week && changes.net() == 0 => {
             format!("Critical and high findings are unchanged at {}", number(severe))
@@ -248,6 +253,10 @@ mod tests {
             (
                 week(100, 2, 0, 50),
                 "52 critical and high findings are open (2 new, 0 fixed, 50 accepted)",
+            ),
+            (
+                FindingChanges { full_week: false, ..week(9, 2, 1, 3) },
+                "7 critical and high findings are open (2 new, 1 fixed, 3 accepted since Jan 1)",
             ),
         ] {
             assert_eq!(headline(changes.closing, Some(&changes), None), expected);
