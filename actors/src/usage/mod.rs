@@ -6,15 +6,17 @@
 //! and alerts read it, and `names` tells them under which names an image is used. See
 //! `docs/decisions/054-assets-in-use.md`.
 
+mod admitted;
 mod marks;
 mod names;
 mod releases;
 mod workloads;
 
+pub use admitted::AdmittedImage;
 pub(crate) use marks::update_marks;
 pub(crate) use names::NameReader;
 pub(crate) use releases::repositories_of_missing_releases;
-pub use releases::{SupportedRelease, supported_releases, version_assets};
+pub use releases::{SupportedRelease, covering_pins, supported_releases, version_assets};
 pub(crate) use workloads::containers;
 pub use workloads::{Recency, ReportCache};
 
@@ -90,6 +92,11 @@ impl AssetsInUse {
     pub fn is_pinned_or_released(&self, asset: &Digest) -> bool {
         let mut reasons = self.reasons.get(asset).into_iter().flatten();
         reasons.any(|reason| matches!(reason, UseReason::Pinned | UseReason::Released(_)))
+    }
+
+    /// Returns the references that agents report for an image.
+    pub(crate) fn references(&self, image: &Digest) -> impl Iterator<Item = &String> {
+        self.references.get(image).into_iter().flatten()
     }
 
     pub fn assets(&self) -> impl Iterator<Item = &Digest> {

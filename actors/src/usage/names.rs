@@ -9,7 +9,7 @@ use kedge_model::tokens::AccountName;
 use kedge_model::usage::UseReason;
 use kedge_state::evaluation::retention;
 use kedge_state::row::StateError;
-use kedge_state::{build, image};
+use kedge_state::{build, image, usage};
 use kedge_storage::keyspaces::Keyspace;
 use kedge_storage::kv::View;
 
@@ -65,10 +65,19 @@ fn add_unreported(
     view: &dyn View,
     account: &AccountName,
 ) -> Result<(), StateError> {
-    let mut pinned = Vec::new();
-    for pin in build::pins(view, account)? {
-        if let Some(image) = image::brief(view, account, &pin.image)? {
-            pinned.push((pin.image, names::own_since(view, &image, pin.at)?));
+    // Neither a pin nor an admission without a verdict records a name.
+    let pins = build::pins(view, account)?.into_iter();
+    let mut unnamed: Vec<_> = pins.map(|pin| (pin.image, pin.at)).collect();
+    for admission in usage::admissions(view, account)? {
+        if retention::admitted_names(view, account, &admission.image)?.is_empty() {
+            unnamed.push((admission.image, admission.at));
+        }
+    }
+
+    let mut inferred = Vec::new();
+    for (digest, at) in unnamed {
+        if let Some(image) = image::brief(view, account, &digest)? {
+            inferred.push((digest, names::own_since(view, &image, at)?));
         }
     }
 
@@ -79,9 +88,9 @@ fn add_unreported(
         }
     }
 
-    let pinned = releases::with_platforms(view, account, pinned)?;
+    let inferred = releases::with_platforms(view, account, inferred)?;
     let released = releases::released_names(view, account)?;
-    for (image, names) in [pinned, released, admitted].into_iter().flatten() {
+    for (image, names) in [inferred, released, admitted].into_iter().flatten() {
         in_use.references.entry(image).or_default().extend(names);
     }
     Ok(())

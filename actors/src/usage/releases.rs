@@ -6,11 +6,13 @@ use kedge_artifact::digest::Digest;
 use kedge_artifact::time::Timestamp;
 use kedge_model::application::{Artifact, Association, Version};
 use kedge_model::asset::StoredAsset;
+use kedge_model::build::Pin;
+use kedge_model::image::{Image, ImageTag};
 use kedge_model::tokens::AccountName;
 use kedge_model::usage::UseReason;
 use kedge_state::application::{self, ArtifactTarget};
 use kedge_state::row::StateError;
-use kedge_state::{build, image, usage};
+use kedge_state::{archive, build, image, tag, usage};
 use kedge_storage::kv::View;
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::fmt;
@@ -60,22 +62,114 @@ pub(super) fn released_names(
     })
 }
 
-/// Returns the repositories of the images that supported releases have, but that were deleted or archived.
+/// Returns the repositories in which a supported release has an image that the account lacks, on any
+/// platform. The image was deleted, archived or never added.
 pub(crate) fn repositories_of_missing_releases(
     view: &dyn View,
     account: &AccountName,
 ) -> Read<HashSet<String>> {
-    let mut repositories = HashSet::new();
+    let mut names = Vec::new();
+    let mut unlisted_indexes = HashSet::new();
     for (version, _) in supported_versions(view, account)? {
         for association in application::artifacts(view, &version)? {
-            if let Artifact::NamedImage { digest, names } = &association.artifact
-                && image::brief(view, account, digest)?.is_none()
-            {
-                repositories.extend(names.iter().map(|name| repository_part(name).to_owned()));
+            let target = application::resolve_artifact(view, account, &association.artifact)?;
+            let Some(known) = names_if_missing(view, &version, &association, &target)? else {
+                if let ArtifactTarget::Image(image) = &target
+                    && image.parent_digest != image.digest
+                    && usage::released_index(view, &version, &association, image)?.is_none()
+                {
+                    unlisted_indexes.insert(image.parent_digest);
+                }
+                continue;
+            };
+
+            // An image that was released by its digest and then deleted may be of any repository.
+            if known.is_empty() {
+                let tags = tag::tags(view, account)?.into_iter();
+                return Ok(tags.map(|it| format!("{}/{}", it.registry, it.repository)).collect());
             }
+            names.extend(known);
         }
     }
-    Ok(repositories)
+
+    // Without a recorded index, only the archive shows that a platform is missing.
+    if !unlisted_indexes.is_empty() {
+        let mut archived = archive::list(view, account)?;
+        archived.retain(|it| unlisted_indexes.contains(&it.image.parent_digest));
+        names.extend(archived.iter().flat_map(|it| &it.image.tags).map(ImageTag::full_tag));
+    }
+    Ok(names.iter().map(|name| repository_part(name).to_owned()).collect())
+}
+
+/// Returns the known names of an artifact whose image or one of its recorded platforms is missing.
+fn names_if_missing(
+    view: &dyn View,
+    version: &Version,
+    association: &Association,
+    target: &ArtifactTarget,
+) -> Read<Option<Vec<String>>> {
+    let account = &version.account;
+    if matches!(association.artifact, Artifact::Source(_)) {
+        return Ok(None);
+    }
+
+    let mut digests = Vec::new();
+    if let Some(asset) = asset_of(view, account, &association.artifact)? {
+        digests = listed_platforms(view, version, association, asset)?.unwrap_or(vec![asset]);
+    }
+
+    let mut images = Vec::new();
+    let mut is_missing = digests.is_empty();
+    for digest in &digests {
+        if let Some(image) = image::brief(view, account, digest)? {
+            images.push(image);
+        } else {
+            is_missing = true;
+            images.extend(archive::get(view, account, digest)?.map(|archived| archived.image));
+        }
+    }
+    if !is_missing {
+        return Ok(None);
+    }
+
+    let mut names = names::of_member(view, association, target)?;
+    if names.is_empty() {
+        names.extend(images.iter().flat_map(|image| &image.tags).map(ImageTag::full_tag));
+    }
+    Ok(Some(names))
+}
+
+/// Returns `asset` and the other images of the artifact's recorded index, if it has one.
+fn listed_platforms(
+    view: &dyn View,
+    version: &Version,
+    association: &Association,
+    asset: Digest,
+) -> Read<Option<Vec<Digest>>> {
+    // Deleting one platform does not end the use of the others.
+    let index = match image::brief(view, &version.account, &asset)? {
+        Some(image) => usage::released_index(view, version, association, &image)?,
+        None => usage::recorded_index(view, version, association)?,
+    };
+
+    Ok(index.map(|it| it.images.into_iter().map(|(digest, _)| digest).chain([asset]).collect()))
+}
+
+/// Returns the pins that keep an image in use: its own first, and then those of its other platforms.
+pub fn covering_pins(view: &dyn View, image: &Image) -> Read<Vec<Pin>> {
+    let Image { account, digest, parent_digest, .. } = image;
+    let mut pins = Vec::from_iter(build::pin(view, account, digest)?);
+    if parent_digest == digest {
+        return Ok(pins);
+    }
+
+    for pin in build::pins(view, account)?.into_iter().filter(|pin| pin.image != *digest) {
+        let pinned = image::brief(view, account, &pin.image)?;
+        if pinned.is_some_and(|pinned| pinned.parent_digest == *parent_digest) {
+            pins.push(pin);
+        }
+    }
+    Ok(pins)
 }
 
 /// The assets of a version, supported or not, on all platforms.
@@ -99,11 +193,8 @@ fn assets_of_versions<R, T: Clone>(
             let Some(asset) = asset_of(view, account, &association.artifact)? else { continue };
             let value = value_of(&release, &association)?;
 
-            if let Some(image) = image::brief(view, account, &asset)?
-                && let Some(index) = usage::released_index(view, &version, &association, &image)?
-            {
-                let digests = index.images.into_iter().map(|(digest, _)| digest).chain([asset]);
-                released.extend(digests.map(|digest| (digest, value.clone())));
+            if let Some(digests) = listed_platforms(view, &version, &association, asset)? {
+                released.extend(digests.into_iter().map(|digest| (digest, value.clone())));
             } else {
                 without_index.push((asset, value));
             }

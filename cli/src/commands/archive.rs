@@ -295,8 +295,11 @@ async fn images(session: &Session, client: &Client, command: ImageCommand) -> Re
 async fn add(session: &Session, client: &Client, args: ImagesArgs) -> Result<(), Failure> {
     let mut digests = Vec::new();
     for name in &args.images {
-        digests.push(image::digest(session, client, name).await?);
+        let digest = image::digest(session, client, name).await?;
+        image::pin::warn_if_in_use(session, client, name, &digest).await;
+        digests.push(digest);
     }
+
     let body = ImageAnalysisReferences(digests);
     let results = client.call(ArchiveImageAnalysis { body }).await?;
     if !args.output.is_plain() {

@@ -24,6 +24,7 @@ mod matching;
 mod node;
 mod not_checked;
 mod on_demand;
+mod pins;
 mod policy_preview;
 mod prefer_docker;
 mod proxy;

@@ -251,6 +251,13 @@ pub const DECISION_DEDUP_WINDOW: Duration = Duration::from_secs(3_600);
 pub const DECISIONS_CACHED_MAX: usize = 10_000;
 /// Decisions queued for writing: as many as a node makes during an election.
 pub const DECISIONS_WAITING_MAX: usize = 10_000;
+/// Admitted images that a node waits for, because they have not been added. This leaves half of the queue
+/// to other admissions.
+pub const UNKNOWN_ADMISSIONS_MAX: usize = DECISIONS_WAITING_MAX / 2;
+/// How long a node waits for an admitted image to be added: long enough for a pipeline or a watch.
+pub const UNKNOWN_ADMISSION_WAIT_MS: i64 = 24 * 60 * 60 * 1_000;
+/// The longest interval between two lookups of such an image. Many are never added.
+pub const UNKNOWN_ADMISSION_RETRY_MS_MAX: i64 = 60_000;
 /// Total text size of the decisions in one command. The rest of the entry holds their lengths.
 pub const DECISIONS_BYTES_MAX: usize = kedge_cluster::limits::ENTRY_BYTES_MAX / 4 * 3;
 

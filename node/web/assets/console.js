@@ -112,9 +112,20 @@ addEventListener("click", async (event) => {
   }
 });
 
+/** Names the selected assets that are in use. */
+function useWarning() {
+  /** @type {string[]} */
+  const names = [];
+  each("tr:has([form=selection]:checked) [data-in-use]", (mark) => names.push(mark.dataset.inUse ?? ""));
+  if (names.length === 0) return "";
+
+  const more = names.length > 5 ? ` and ${names.length - 5} more` : "";
+  return `In use, for example running, pinned or released: ${names.slice(0, 5).join(", ")}${more}. Their findings will no longer be listed.\n\n`;
+}
+
 addEventListener("submit", (event) => {
   const question = /** @type {SubmitEvent} */ (event).submitter?.dataset.confirm;
-  if (question && !confirm(question)) event.preventDefault();
+  if (question && !confirm(useWarning() + question)) event.preventDefault();
 });
 
 // --- Forms ---

@@ -65,13 +65,20 @@ pub fn released_index(
     association: &Association,
     image: &Image,
 ) -> Read<Option<ReleasedIndex>> {
-    let key = released_indexes(&version.account, &version.application)
-        .text(&version.id)
-        .text(&association.id);
     let follows_tag = matches!(association.artifact, Artifact::Tag { .. });
 
-    Ok(row::get::<ReleasedIndex>(view, key)?
+    Ok(recorded_index(view, version, association)?
         .filter(|it| !follows_tag || it.index == image.parent_digest))
+}
+
+/// Like [`released_index`], for an artifact whose own image was deleted or archived.
+pub fn recorded_index(
+    view: &dyn View,
+    version: &Version,
+    association: &Association,
+) -> Read<Option<ReleasedIndex>> {
+    let prefix = released_indexes(&version.account, &version.application);
+    row::get(view, prefix.text(&version.id).text(&association.id))
 }
 
 pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> {

@@ -44,7 +44,7 @@ pub(super) async fn run(session: &Session, args: GetArgs) -> Result<(), Failure>
     let mut details = Vec::new();
     if args.output.has_table() && !crate::anchorectl::is_invoked() {
         let digest = image.image_digest.to_string();
-        details.extend(pin::load_fact(&client, digest.clone()).await);
+        details.extend(pin::load_facts(&client, &digest).await);
         details.extend(signatures::load_facts(&client, digest).await);
     }
     show_details(session, &args.output, &image, running, details)

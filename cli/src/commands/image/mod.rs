@@ -16,7 +16,7 @@ pub(super) mod import;
 mod list;
 pub(crate) mod names;
 mod one_time_scan;
-mod pin;
+pub(super) mod pin;
 mod report;
 mod short_name;
 mod signatures;
@@ -454,7 +454,17 @@ async fn delete(session: &Session, mut args: DeleteArgs) -> Result<Exit, Failure
         };
         digests.push((image, digest));
     }
+
+    // A lookup for each image of a large account would take minutes.
+    if args.all {
+        session.ui.warn("--all includes images that are pinned, released or otherwise in use");
+    } else {
+        for (image, digest) in &digests {
+            pin::warn_if_in_use(session, &client, image, digest).await;
+        }
+    }
     session.confirm(&format!("delete {}?", text::count(digests.len(), "image")))?;
+
     let mut refused = Vec::new();
     for (image, image_digest) in digests {
         let query = DeleteImageQuery { force: args.force.then_some(true) };

@@ -185,6 +185,9 @@ pub struct AssetRow {
     /// Whether the image is an inactive build.
     #[serde(default)]
     pub inactive: bool,
+    /// Whether the asset is in use, for example because it runs, is pinned or belongs to a supported release.
+    #[serde(default)]
+    pub in_use: bool,
     /// The name without its tag or version.
     #[serde(default)]
     pub repository: String,

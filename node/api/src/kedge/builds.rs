@@ -32,7 +32,7 @@ operations! {
     PinImage: PUT "/kedge/v1/images/{image_digest}/pin", InAccount(Permission::CreateVulnAnnotation),
         path(image_digest: String), body: PinRequest => ImageBuild;
 
-    /// Remove the pin of an image
+    /// Remove the pin of an image, on all platforms of its index
     UnpinImage: DELETE "/kedge/v1/images/{image_digest}/pin",
         InAccount(Permission::CreateVulnAnnotation),
         path(image_digest: String),
@@ -127,8 +127,12 @@ pub struct ImageBuild {
     pub superseded_by: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub superseded_at: Option<Timestamp>,
+    /// The pin of this image, or of another platform of its index.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pin: Option<ImagePin>,
+    /// Why the image is in use, as a clause such as `it is pinned`. Omitted if it is not in use.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub use_reason: Option<String>,
     /// The digest of the build before this one in its line, whether or not builds are superseded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub previous: Option<String>,

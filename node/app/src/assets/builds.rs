@@ -10,13 +10,14 @@ use crate::limits::{BUILD_PREVIEW_NAMES_MAX, CHECK_RECORD_INTERVAL_MS};
 use kedge_actors::checks::names::ImageNames;
 use kedge_actors::estate::finding_list::FindingQuery;
 use kedge_actors::estate::{BuildStatus, INACTIVE_DAYS, InactiveReason, KeepReason, PlannedBuild};
+use kedge_actors::usage::covering_pins;
 use kedge_api::kedge::builds as api;
 use kedge_api::kedge::builds::{
     BuildPreview, BuildSettings, GetBuildSettings, GetImageBuild, ImageBuild, ImagePin, Operations,
     PinImage, PinRequest, PreviewBuildSettings, PreviewedRepository, PutBuildSettings, UnpinImage,
 };
 use kedge_artifact::digest::Digest;
-use kedge_model::build::{Change, INACTIVE_LEVEL, Settings};
+use kedge_model::build::{Change, INACTIVE_LEVEL, Pin, Settings};
 use kedge_model::image::Image;
 use kedge_model::permission::Permission;
 use kedge_model::tokens::{AccountName, Caller};
@@ -200,7 +201,7 @@ fn tag_of(name: &str) -> &str {
     name.rsplit(':').next().unwrap_or(name)
 }
 
-fn explain(status: &BuildStatus) -> (api::BuildStatus, String) {
+fn explain(status: &BuildStatus, names_versions: bool) -> (api::BuildStatus, String) {
     match status {
         BuildStatus::Superseded(_, name) => {
             let text = format!("Superseded by {name}. Its findings and alerts no longer count.");
@@ -228,7 +229,7 @@ fn explain(status: &BuildStatus) -> (api::BuildStatus, String) {
             (api::BuildStatus::Disabled, text.to_owned())
         }
         BuildStatus::InUse(reason) => {
-            let (status, cause) = explain_use(reason);
+            let (status, cause) = explain_use(reason, names_versions);
             (
                 status,
                 format!("A newer build exists, but this image stays current, because {cause}."),
@@ -257,7 +258,7 @@ fn explain_tag(reason: KeepReason, tag: &str) -> String {
 }
 
 /// All uses by workloads have one status, because earlier clients reject unknown values.
-fn explain_use(reason: &UseReason) -> (api::BuildStatus, String) {
+fn explain_use(reason: &UseReason, names_versions: bool) -> (api::BuildStatus, String) {
     let by_workload = |cause: &str| (api::BuildStatus::Running, cause.to_owned());
 
     match reason {
@@ -273,13 +274,42 @@ fn explain_use(reason: &UseReason) -> (api::BuildStatus, String) {
             by_workload("it was admitted recently, and no other image has replaced it")
         }
         UseReason::Pinned => (api::BuildStatus::Pinned, "it is pinned".to_owned()),
-        UseReason::Released(version) => {
+        UseReason::Released(version) if names_versions => {
             (api::BuildStatus::Released, format!("it belongs to the supported version {version}"))
+        }
+        UseReason::Released(_) => {
+            (api::BuildStatus::Released, "it belongs to a supported version".to_owned())
         }
     }
 }
 
-async fn describe(cx: &Context, image: &Image) -> Result<ImageBuild, AppError> {
+/// Returns the pins that keep an image in use, without those on images that the caller cannot see.
+async fn visible_pins(
+    cx: &Context,
+    caller: &Identity,
+    image: &Image,
+    permission: Permission,
+) -> Result<Vec<Pin>, AppError> {
+    let image = image.clone();
+    let pins =
+        cx.read_blocking(move |handle| handle.read(|view| covering_pins(view, &image))).await?;
+
+    let mut visible = Vec::new();
+    for pin in pins {
+        if cx.is_visible(caller, permission, &pin.image).await? {
+            visible.push(pin);
+        }
+    }
+    Ok(visible)
+}
+
+/// `permission` is the one with which the caller has found the image.
+async fn describe(
+    cx: &Context,
+    caller: &Identity,
+    image: &Image,
+    permission: Permission,
+) -> Result<ImageBuild, AppError> {
     let Image { account, digest, .. } = image;
     let settings = stored_settings(cx, account)?;
     let is_tagged = !cx.handle().read(|view| ImageNames::read(view, image))?.current.is_empty();
@@ -294,17 +324,20 @@ async fn describe(cx: &Context, image: &Image) -> Result<ImageBuild, AppError> {
             .map(|it| it.status);
     }
 
+    let use_reason = cx.handle().read(|view| usage::reason(view, account, digest))?;
     if !is_tagged {
-        planned =
-            cx.handle().read(|view| usage::reason(view, account, digest))?.map(BuildStatus::InUse);
+        planned = use_reason.clone().map(BuildStatus::InUse);
     }
+
+    // An application may belong to another team.
+    let names_versions = cx.team_limit(caller, permission)?.is_none();
 
     // The image is current until it has a mark.
     let mark = cx.handle().read(|view| build::supersession(view, account, digest))?;
     let is_retired = cx.handle().read(|view| build::is_retired(view, account, digest))?;
     planned = planned.filter(|status| is_retired || !status.is_retired());
     let (status, explanation) = match &planned {
-        Some(status) => explain(status),
+        Some(status) => explain(status, names_versions),
         None if !is_tagged => {
             (api::BuildStatus::Untagged, "No tag points to this image anymore.".to_owned())
         }
@@ -323,7 +356,7 @@ async fn describe(cx: &Context, image: &Image) -> Result<ImageBuild, AppError> {
     } else {
         None
     };
-    let pin = cx.handle().read(|view| build::pin(view, account, digest))?;
+    let pin = visible_pins(cx, caller, image, permission).await?.into_iter().next();
     let previous = cx.system().estate().previous_build(&settings, image).await?;
     Ok(ImageBuild {
         previous: previous.map(|digest| digest.to_string()),
@@ -333,6 +366,7 @@ async fn describe(cx: &Context, image: &Image) -> Result<ImageBuild, AppError> {
         superseded_at: mark.map(|mark| mark.at).filter(|_| superseded_by.is_some()),
         superseded_by,
         pin: pin.map(|pin| ImagePin { reason: pin.reason, by: pin.by, at: pin.at }),
+        use_reason: use_reason.map(|reason| explain_use(&reason, names_versions).1),
     })
 }
 
@@ -341,7 +375,8 @@ async fn get_image_build(
     caller: &Identity,
     GetImageBuild { image_digest }: GetImageBuild,
 ) -> Result<ImageBuild, AppError> {
-    describe(cx, &existing_image(cx, caller, &image_digest, Permission::GetImage).await?).await
+    let image = existing_image(cx, caller, &image_digest, Permission::GetImage).await?;
+    describe(cx, caller, &image, Permission::GetImage).await
 }
 
 async fn pin_image(
@@ -360,7 +395,7 @@ async fn pin_image(
         Change::Pin { account, image: image.digest, reason }
     };
     cx.change(caller.caller(), command).await?;
-    describe(cx, &image).await
+    describe(cx, caller, &image, Permission::CreateVulnAnnotation).await
 }
 
 async fn unpin_image(
@@ -370,13 +405,22 @@ async fn unpin_image(
 ) -> Result<(), AppError> {
     let image = existing_image(cx, caller, &image_digest, Permission::CreateVulnAnnotation).await?;
 
-    let account = caller.account.clone();
-    let command = if is_limited_to_teams(cx, caller)? {
-        Change::UnpinInTeam { account, image: image.digest }
-    } else {
-        Change::Unpin { account, image: image.digest }
+    let is_limited = is_limited_to_teams(cx, caller)?;
+    let unpin = |image: Digest| {
+        let account = caller.account.clone();
+        if is_limited {
+            Change::UnpinInTeam { account, image }
+        } else {
+            Change::Unpin { account, image }
+        }
     };
-    change(cx, caller, command).await
+
+    // A pin on any platform covers the whole index.
+    let pins = visible_pins(cx, caller, &image, Permission::CreateVulnAnnotation).await?;
+    for pin in pins.iter().filter(|pin| pin.image != image.digest) {
+        cx.change(caller.caller(), unpin(pin.image)).await?;
+    }
+    change(cx, caller, unpin(image.digest)).await
 }
 
 /// [`existing_image`] finds only the images of such a caller's teams.

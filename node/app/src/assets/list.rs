@@ -282,6 +282,7 @@ impl Listing {
             current: asset.is_current() || containers > 0,
             superseded: asset.is_superseded && containers == 0,
             inactive: asset.is_inactive && containers == 0,
+            in_use: asset.is_in_use || containers > 0,
             repository: asset.repository().to_owned(),
             repository_asset_count: counts.0,
             repository_superseded_count: counts.1,

@@ -113,7 +113,8 @@ fn wanted_state(findings: &TicketFindings) -> Option<(bool, String)> {
         Departure::Inactive => " Affected builds became inactive without a fix.",
         Departure::Deleted => " Affected assets were deleted or are no longer current.",
         Departure::ReleaseNotChecked => {
-            " A supported release has a deleted or archived image, which may still be affected."
+            " A supported release has an image that was deleted, archived or never added, and may still \
+             be affected."
         }
     }));
     Some((true, comment))

@@ -1,8 +1,11 @@
 //! Assets in use, and the platforms of releases. The model test covers their findings and alerts.
 
-use super::fixture::{Fixture, column, get, post, put, python_image, with_python};
+use super::fixture::{Fixture, column, delete, get, post, put, python_image, text, with_python};
 use super::{DJANGO, REQUESTS};
 use crate::admission;
+use crate::github::FakeGitHub;
+use kedge_actors::estate::finding_list::{AssetFilter, Departure};
+use kedge_model::tokens::AccountName;
 use kedge_state::usage;
 use kedge_testkit::image::{Image, ImageBuilder};
 use serde_json::{Value, json};
@@ -225,13 +228,187 @@ async fn all_admitted_images_of_one_repository_are_in_use() {
     pod["spec"]["containers"] = json!([container("1.0.0"), container("1.0.1")]);
     assert_eq!(admission::answer(&fixture.node, &webhook, &pod).await["allowed"], true);
 
+    expect_in_use(&fixture, &first).await;
+    expect_in_use(&fixture, &second).await;
+}
+
+async fn expect_in_use(fixture: &Fixture, image: &str) {
     let handle = fixture.node.node().handle();
-    let is_in_use = |image: &String| {
-        let reason =
-            handle.read(|view| usage::reason(view, &"admin".into(), &image.parse().unwrap()));
-        reason.unwrap().is_some()
-    };
-    fixture.settle("/v2/status", |_| is_in_use(&first) && is_in_use(&second)).await;
+    let image = image.parse().unwrap();
+    let reason = || handle.read(|view| usage::reason(view, AccountName::admin(), &image)).unwrap();
+
+    fixture.settle("/v2/status", |_| reason().is_some()).await;
+}
+
+async fn admit(fixture: &Fixture, webhook: &str, image: &str) {
+    let pod = admission::pod(&format!("{}/{image}", fixture.registry.host()));
+    let answer = admission::answer(&fixture.node, webhook, &pod).await;
+
+    assert_eq!(answer["allowed"], true, "{answer}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_image_that_is_admitted_without_a_check_is_in_use() {
+    let fixture = Fixture::start().await;
+    let rules = json!([
+        {"name": "emergency", "images": ["*/emergency/*"], "mode": "breakglass"},
+        {"name": "audited", "images": ["*/audited/*"], "mode": "audit"},
+    ]);
+    let webhook = admission::webhook(&fixture.node, rules, "allow").await;
+
+    for repository in ["emergency/app", "unmatched/app", "audited/app"] {
+        let old = fixture.add_build(repository, &["live"], &[DJANGO]).await;
+
+        fixture.registry.deny(true);
+        admit(&fixture, &webhook, &format!("{repository}:live")).await;
+        expect_in_use(&fixture, &old).await;
+
+        fixture.registry.deny(false);
+        fixture.add_build(repository, &["live"], &[FIXED_DJANGO]).await;
+    }
+    assert_eq!(fixed_count(&fixture).await, 0);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_admitted_image_that_is_added_later_is_in_use() {
+    let fixture = Fixture::start().await;
+    let webhook = admission::webhook(&fixture.node, json!([]), "allow").await;
+    let (name, arm) = push_index(&fixture, DJANGO);
+    let (_, index) = fixture.registry.push_index("shop/web", "lts", &[&arm]);
+
+    let known = fixture.add_build("shop/known", &["1"], &[]).await;
+    admit(&fixture, &webhook, &format!("shop/web@{index}")).await;
+    admit(&fixture, &webhook, "shop/app:1.0.0").await;
+    admit(&fixture, &webhook, "shop/known:1").await;
+
+    // The first lookup of the earlier admissions has then failed.
+    expect_in_use(&fixture, &known).await;
+
+    let tagged = fixture.add_build("shop/app", &["1.0.0"], &[DJANGO]).await;
+    add_all_platforms(&fixture, &name, &arm).await;
+    expect_in_use(&fixture, &tagged).await;
+    expect_in_use(&fixture, &arm.manifest.digest).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_image_that_is_admitted_during_its_analysis_is_in_use() {
+    let fixture = Fixture::start().await;
+    let rules = json!([{"name": "all", "unknown": "allow"}]);
+    let webhook = admission::webhook(&fixture.node, rules, "block").await;
+
+    let image = python_image(&[DJANGO]);
+    let pod = admission::pod(&fixture.registry.push("shop/app", "live", &image));
+    fixture.registry.stall(&image.blobs[0].digest);
+
+    let review = admission::review(&pod, &Value::Null, false);
+    let path = format!("{webhook}?timeout=4s");
+    let answer = fixture.node.admin.anonymous().post(&path, &review).await.json();
+    assert_eq!(answer["response"]["allowed"], true, "{answer}");
+
+    expect_in_use(&fixture, &image.manifest.digest).await;
+}
+
+/// Returns the digests of the amd64 image and the arm64 image, and the name of their index.
+async fn add_index(fixture: &Fixture) -> (String, String, String) {
+    let (name, arm) = push_index(fixture, DJANGO);
+    let amd = text(&fixture.node.analyze(&name).await["image_digest"]);
+    add_all_platforms(fixture, &name, &arm).await;
+
+    (amd, arm.manifest.digest, name)
+}
+
+/// Creates a ticket for `shop/web`, and fixes its findings in a new build.
+async fn fix_ticket(fixture: &Fixture) -> FakeGitHub {
+    let admin = &fixture.node.admin;
+    let github = FakeGitHub::start().await;
+    post(admin, "/v2/notifications/endpoints/github/configurations", &github.configuration()).await;
+
+    fixture.add_image("shop/web", &python_image(&[("flask", "2.0.0")])).await;
+    let selection = json!({"filter": "package=flask"});
+    let request = json!({"selection": selection, "action": "ticket", "endpoint": "issues"});
+    post(admin, "/kedge/v1/decisions", &request).await;
+
+    fixture.add_image("shop/web", &python_image(&[("flask", "2.0.5")])).await;
+    github
+}
+
+async fn mentions_release(fixture: &Fixture) -> bool {
+    // A query waits for the index.
+    fixture.list("").await;
+
+    let estate = fixture.node.node().system().estate();
+    let assets = AssetFilter::default();
+    let tickets = estate.ticket_findings(AccountName::admin(), &assets, [1].into(), true).await;
+    tickets.unwrap()[&1].departures.contains(&Departure::ReleaseNotChecked)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_ticket_mentions_a_missing_image_that_was_released_by_digest() {
+    let fixture = Fixture::start().await;
+    let admin = &fixture.node.admin;
+    let released = fixture.add_build("shop/web", &["lts"], &[]).await;
+    let unrelated = fixture.add_build("shop/other", &["lts"], &[]).await;
+    release(&fixture, &released).await;
+    post(admin, &format!("{VERSION}/artifacts"), &json!({"images": [unrelated]})).await;
+    let _github = fix_ticket(&fixture).await;
+
+    post(admin, "/v2/archives/images", &json!([unrelated])).await;
+    assert!(!mentions_release(&fixture).await);
+
+    post(admin, "/v2/archives/images", &json!([released])).await;
+    assert!(mentions_release(&fixture).await);
+
+    delete(admin, &format!("/v2/archives/images/{released}?force=true")).await;
+    assert!(mentions_release(&fixture).await);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_ticket_mentions_a_deleted_platform_of_a_release() {
+    let fixture = Fixture::start().await;
+    let (_, arm, name) = add_index(&fixture).await;
+    release(&fixture, &name).await;
+    let _github = fix_ticket(&fixture).await;
+    assert!(!mentions_release(&fixture).await);
+
+    delete(&fixture.node.admin, &format!("/v2/images/{arm}?force=true")).await;
+    assert!(mentions_release(&fixture).await);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn deleting_a_released_image_keeps_its_other_platform_in_use() {
+    let fixture = Fixture::start().await;
+    let (amd, arm, _) = add_index(&fixture).await;
+    release(&fixture, &amd).await;
+    verdict(&fixture).await;
+
+    delete(&fixture.node.admin, &format!("/v2/images/{amd}?force=true")).await;
+
+    // Saving the settings updates the marks.
+    fixture.supersede_builds().await;
+    let build = get(&fixture.node.admin, &format!("/kedge/v1/images/{arm}/build")).await;
+    assert_eq!(build["use_reason"], "it belongs to the supported version shop@1");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn each_platform_shows_and_removes_the_pin_of_its_index() {
+    let fixture = Fixture::start().await;
+    let admin = &fixture.node.admin;
+    let (amd, arm, _) = add_index(&fixture).await;
+    let build = async |image: &str| get(admin, &format!("/kedge/v1/images/{image}/build")).await;
+
+    put(admin, &format!("/kedge/v1/images/{amd}/pin"), &json!({"reason": "customer"})).await;
+    expect_in_use(&fixture, &arm).await;
+    assert_eq!(build(&arm).await["pin"]["reason"], "customer");
+
+    let page = admin.get(&format!("/console/images/{arm}")).await.text;
+    assert!(page.contains("This image is in use, because it is pinned."), "{page}");
+
+    let are_in_use = |page: &Value| (0..2).all(|i| page["rows"][i]["in_use"] == true);
+    admin.until("/kedge/v1/assets", are_in_use).await;
+
+    delete(admin, &format!("/kedge/v1/images/{arm}/pin")).await;
+    assert_eq!(build(&amd).await["pin"], Value::Null);
+    assert_eq!(build(&arm).await["use_reason"], Value::Null);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

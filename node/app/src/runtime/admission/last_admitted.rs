@@ -1,49 +1,127 @@
 //! Records the image of each repository that was last admitted to a namespace, without delaying the
 //! response. That image is in use, even if no agent reports it.
+//!
+//! A review can admit an image without resolving it, for example under a breakglass rule. Such a
+//! reference is looked up among the stored images, and never in a registry.
 
+use super::evaluate::ImageResult;
 use crate::Context;
 use crate::error::AppError;
-use crate::limits::DECISIONS_WAITING_MAX;
+use crate::limits::{
+    DECISIONS_WAITING_MAX, UNKNOWN_ADMISSION_RETRY_MS_MAX, UNKNOWN_ADMISSION_WAIT_MS,
+    UNKNOWN_ADMISSIONS_MAX,
+};
 use kedge_actors::checks::names::Name;
+use kedge_actors::usage::AdmittedImage;
 use kedge_artifact::digest::Digest;
+use kedge_artifact::reference::Reference;
 use kedge_artifact::time::{HOUR_MS, Timestamp};
+use kedge_cluster::Handle;
 use kedge_model::limits::BUILDS_MARKED_MAX;
 use kedge_model::tokens::{AccountName, Caller};
 use kedge_model::usage::{Change, LEVEL, LastAdmission};
+use kedge_state::row::StateError;
 use kedge_state::{usage, version};
 use parking_lot::Mutex;
 use std::collections::HashMap;
 
+/// An account and a slot.
+type SlotKey = (AccountName, Digest);
+
 #[derive(Default)]
-pub(super) struct LastAdmittedQueue(Mutex<HashMap<(AccountName, Digest), LastAdmission>>);
+pub(super) struct LastAdmittedQueue(Mutex<HashMap<SlotKey, PendingAdmission>>);
+
+#[derive(Clone, PartialEq, Eq)]
+struct PendingAdmission {
+    image: AdmittedImage,
+    at: Timestamp,
+    /// Set if the account did not have the image. A pipeline may add it after the deployment.
+    retry_at: Option<Timestamp>,
+}
+
+/// Returns the image and its repository, or `None` for an invalid reference.
+fn admitted_image(result: &ImageResult) -> Option<(AdmittedImage, String)> {
+    if let Some((name, digest)) = &result.analyzed {
+        return Some((AdmittedImage::Analyzed(*digest), Name::of_full_tag(name).full_repository()));
+    }
+
+    // An image ID names no repository, so no other image replaces it.
+    if let Ok(id) = result.image.parse() {
+        return Some((AdmittedImage::Id(id), result.image.clone()));
+    }
+
+    let mut reference: Reference = result.image.parse().ok()?;
+    reference.digest = reference.digest.or(result.digest);
+
+    let repository = reference.name();
+    Some((AdmittedImage::Reference(reference), repository))
+}
 
 impl LastAdmittedQueue {
-    /// `images` has the name and digest of each image of a workload.
-    pub(super) fn push<'a>(
+    /// `results` are those of a workload that was admitted.
+    pub(super) fn push(
         &self,
         account: &AccountName,
         webhook: &str,
         namespace: &str,
-        images: impl Iterator<Item = &'a (String, Digest)>,
+        results: &[ImageResult],
         at: Timestamp,
     ) {
         let mut counts: HashMap<String, usize> = HashMap::new();
         let mut pending = self.0.lock();
 
-        for (tag, image) in images {
+        for (image, repository) in results.iter().filter_map(admitted_image) {
             // The names of pods and jobs change with each rollout, so the repository stands for the workload.
-            let repository = Name::of_full_tag(tag).full_repository();
             let count = counts.entry(repository.clone()).or_default();
             let slot = slot(webhook, namespace, &repository, *count);
             *count += 1;
 
             if pending.len() >= DECISIONS_WAITING_MAX {
-                tracing::warn!(tag, "admitted image not marked as in use: queue is full");
+                tracing::warn!(repository, "admitted image not marked as in use: queue is full");
                 return;
             }
-            pending.insert((account.clone(), slot), LastAdmission { slot, image: *image, at });
+            pending.insert((account.clone(), slot), PendingAdmission { image, at, retry_at: None });
         }
     }
+
+    fn due(&self, now: Timestamp) -> Vec<(SlotKey, PendingAdmission)> {
+        let pending = self.0.lock();
+        let due = pending.iter().filter(|(_, it)| it.retry_at.is_none_or(|at| at <= now));
+
+        due.map(|(key, admission)| (key.clone(), admission.clone())).collect()
+    }
+
+    /// Removes the recorded admissions, and schedules the next lookup of the others.
+    fn complete(&self, lookups: Vec<Lookup>, now: Timestamp) {
+        let mut pending = self.0.lock();
+
+        for Lookup { key, mut admission, image } in lookups {
+            // A later admission has taken the slot.
+            if pending.get(&key) != Some(&admission) {
+                continue;
+            }
+            pending.remove(&key);
+
+            let age_ms = now.0 - admission.at.0;
+            if image.is_some() || age_ms >= UNKNOWN_ADMISSION_WAIT_MS {
+                continue;
+            }
+            if pending.len() >= UNKNOWN_ADMISSIONS_MAX {
+                tracing::warn!(account = %key.0, "unknown admitted image dropped: queue is full");
+                continue;
+            }
+
+            admission.retry_at = Some(now.plus_ms(age_ms.min(UNKNOWN_ADMISSION_RETRY_MS_MAX)));
+            pending.insert(key, admission);
+        }
+    }
+}
+
+struct Lookup {
+    key: SlotKey,
+    admission: PendingAdmission,
+    /// `None` if the account does not have the image.
+    image: Option<Digest>,
 }
 
 /// `position` counts the workload's earlier images from the same repository. The result is stored.
@@ -54,25 +132,45 @@ fn slot(webhook: &str, namespace: &str, repository: &str, position: usize) -> Di
 
 /// Admissions stay in the queue until they are stored.
 pub(super) async fn flush(cx: &Context) -> Result<(), AppError> {
-    let queue = &cx.runtime.admission.last_admitted.0;
-    let pending = queue.lock().clone();
+    let queue = &cx.runtime.admission.last_admitted;
+    let due = queue.due(cx.now());
+    if due.is_empty() {
+        return Ok(());
+    }
+    let lookups = cx.read_blocking(move |handle| look_up(handle, due)).await?;
 
     let mut changed: HashMap<&AccountName, Vec<LastAdmission>> = HashMap::new();
-    for ((account, slot), new) in &pending {
+    for Lookup { key: (account, slot), admission, image } in &lookups {
+        let Some(image) = *image else { continue };
+        let new = LastAdmission { slot: *slot, image, at: admission.at };
+
         let is_recorded = |known: LastAdmission| {
             known.image == new.image && (new.at.0 - known.at.0).abs() < HOUR_MS
         };
         if !cx.handle().read(|view| usage::admission(view, account, slot))?.is_some_and(is_recorded)
         {
-            changed.entry(account).or_default().push(*new);
+            changed.entry(account).or_default().push(new);
         }
     }
 
     for (account, admissions) in changed {
         record(cx, account, &admissions).await?;
     }
-    queue.lock().retain(|key, admission| pending.get(key) != Some(admission));
+    queue.complete(lookups, cx.now());
     Ok(())
+}
+
+fn look_up(
+    handle: &Handle,
+    admissions: Vec<(SlotKey, PendingAdmission)>,
+) -> Result<Vec<Lookup>, StateError> {
+    let mut lookups = Vec::new();
+    for (key, admission) in admissions {
+        let was_unknown = admission.retry_at.is_some();
+        let image = handle.read(|view| admission.image.find(view, &key.0, was_unknown))?;
+        lookups.push(Lookup { key, admission, image });
+    }
+    Ok(lookups)
 }
 
 async fn record(

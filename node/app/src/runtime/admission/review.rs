@@ -195,9 +195,8 @@ pub(super) async fn evaluate_review(
         if combined.outcome != Outcome::Block {
             cx.runtime.admission.admitted.push(results.iter().flat_map(|it| &it.verdicts));
 
-            let images = results.iter().filter_map(|it| it.analyzed.as_ref());
             let queue = &cx.runtime.admission.last_admitted;
-            queue.push(&webhook.account, name, &workload.namespace, images, cx.now());
+            queue.push(&webhook.account, name, &workload.namespace, &results, cx.now());
         }
     }
     // The event omits the advice, which can differ between otherwise identical decisions.
