@@ -16,7 +16,7 @@ use kedge_model::image::Image;
 use kedge_model::notification::{Delivery, IMAGE_VERDICT_EVENT, Resource, Topic};
 use kedge_notify::asset::{AssetDetails, AssetFinding, AssetLookup, Fix, IMAGE_DIGEST, IMAGE_TAG};
 use kedge_notify::limits::{ASSET_LOOKUP_TIMEOUT, ASSET_PLANS_MAX};
-use kedge_state::alert::{TagStatus, tag_status};
+use kedge_state::alert::{TagStatus, newest_push, tag_status};
 use kedge_state::row::StateError;
 use kedge_state::{evaluation, image, policy, tag};
 use kedge_storage::kv::View;
@@ -100,7 +100,13 @@ async fn describe(
 
         // The digest stands in for a tag that has moved, so that tag alone would name another image.
         if let Some(name) = details.name.as_mut().filter(|_| topic.resource_kind == IMAGE_TAG) {
-            *name = format!("{name} (earlier build {})", image.digest.short());
+            *name = earlier_build(name, &image);
+        }
+    } else if topic.event == OPENED_EVENT {
+        // The tag's present image may pass, while an earlier one is in use.
+        let present = shared.handle.read(|view| newest_push(view, &image.account, &resource.id))?;
+        if !present.is_empty() && !present.contains(&image.digest) {
+            details.name = Some(earlier_build(&resource.id, &image));
         }
     }
 
@@ -126,6 +132,16 @@ async fn describe(
     }
     details.is_running = running.status(shared, &image).await;
     Ok(())
+}
+
+/// Names an image whose tag has moved, with its platform if it belongs to an index.
+fn earlier_build(tag: &str, image: &Image) -> String {
+    let digest = image.digest.short();
+    if image.parent_digest == image.digest {
+        format!("{tag} (earlier build {digest})")
+    } else {
+        format!("{tag} (earlier build {digest}, {})", image.platform)
+    }
 }
 
 /// Returns the image of a resource. Only the first event of a topic has kept its digest. For the

@@ -15,7 +15,7 @@ use kedge_model::limits::CHANGES_NAMED_MAX;
 use kedge_model::notification::{Change, ImageImpact, VulnerabilityFact};
 use kedge_model::tokens::AccountName;
 use kedge_state::row::StateError;
-use kedge_state::{evaluation, image, notification, tag, version};
+use kedge_state::{evaluation, image, inventory, notification, tag, version};
 use kedge_storage::kv::View;
 use std::collections::HashSet;
 
@@ -97,6 +97,11 @@ fn previous_build(view: &dyn View, image: &Image) -> Result<Option<Image>, State
     let mut builds = image::of_repository(view, &image.account, (registry, repository))?;
     builds.retain(|build| build.result.is_some() && order(build) < order(image));
     builds.sort_by_key(order);
+
+    // An image without a tag may continue any line of its repository.
+    if image.tags.iter().all(|seen| inventory::is_untagged(&seen.tag)) {
+        return Ok(builds.pop());
+    }
 
     let image_lines = lines(image);
     Ok(builds.into_iter().rfind(|build| !lines(build).is_disjoint(&image_lines)))

@@ -86,12 +86,23 @@ pub(super) async fn add(services: &Services, delivery: &mut Delivery) -> Result<
         }
 
         let mut assets = services.shared.handle.read(|view| named_images(view, delivery, topic))?;
-        if topic.count as usize > topic.resources.len() {
-            assets.extend(unnamed_images(services, delivery, topic, &released).await?);
+        let is_long = topic.count as usize > topic.resources.len();
+        let has_others = is_long || (topic.event != OPENED_EVENT && !assets.is_empty());
+
+        // The named images come first, because the search for the others can time out.
+        set_releases(&mut delivery.topics[index], details(&released, &assets));
+        if has_others {
+            let topic = &delivery.topics[index];
+            assets.extend(unnamed_assets(services, delivery, topic, &released).await?);
+            set_releases(&mut delivery.topics[index], details(&released, &assets));
         }
-        delivery.topics[index].details.extend(details(&released, &assets));
     }
     Ok(())
+}
+
+fn set_releases(topic: &mut Topic, releases: Vec<(String, String)>) {
+    topic.details.retain(|(key, _)| key != RELEASE_DETAIL);
+    topic.details.extend(releases);
 }
 
 fn named_images(
@@ -106,9 +117,9 @@ fn named_images(
     Ok(images)
 }
 
-/// A topic stores only its first images. Returns the released assets that have one of its vulnerabilities,
-/// or else the images whose alerts are as new as the message.
-async fn unnamed_images(
+/// A topic stores only its first images, and no source or SBOM. Returns the released assets that have one of
+/// its vulnerabilities, or else the images whose alerts are as new as the message.
+async fn unnamed_assets(
     services: &Services,
     delivery: &Delivery,
     topic: &Topic,

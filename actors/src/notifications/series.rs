@@ -9,6 +9,7 @@ use crate::services::Services;
 use crate::usage::AssetsInUse;
 use futures::StreamExt;
 use kedge_artifact::digest::Digest;
+use kedge_artifact::reference::Reference;
 use kedge_artifact::time::Timestamp;
 use kedge_model::alert::{Alert, Change, JoinSeries, PendingAlert, Series, SeriesId};
 use kedge_model::evaluation::Action;
@@ -17,10 +18,13 @@ use kedge_model::limits::{IMAGE_TAGS_MAX, SERIES_CAUSES_MAX, SERIES_LEFT_MAX};
 use kedge_model::line;
 use kedge_model::tokens::AccountName;
 use kedge_state::alert::{is_settled, numbered, series};
+use kedge_state::inventory::is_untagged;
 use kedge_state::row::StateError;
 use kedge_state::{build, evaluation, image, usage, verdict};
 use kedge_storage::kv::View;
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use tokio::sync::OnceCell;
 
 /// Minor versions share a line even if each is maintained, because one problem needs only one issue. So do
 /// the years of a calendar version.
@@ -70,9 +74,12 @@ pub(crate) async fn announce(services: &Services, account: &AccountName) -> Resu
     let backlogs =
         blocking(move || Ok(handle.read(|view| backlogs(view, &owner, &leaving)))).await??;
 
+    // Only an image without a tag needs the reports of agents.
+    let in_use = OnceCell::new();
+
     // A repository that fails does not stop the others.
     let results = futures::stream::iter(backlogs)
-        .map(|(repository, backlog)| process(services, account, repository, backlog))
+        .map(|(repository, backlog)| process(services, account, &in_use, repository, backlog))
         .buffer_unordered(ANNOUNCED_AT_A_TIME);
     results.collect::<Vec<_>>().await.into_iter().sum()
 }
@@ -155,6 +162,7 @@ fn awaits_successor(view: &dyn View, alert: &Alert, now: Timestamp) -> Result<bo
 async fn process(
     services: &Services,
     account: &AccountName,
+    in_use: &OnceCell<AssetsInUse>,
     repository: String,
     backlog: Backlog,
 ) -> Result<u64, Fault> {
@@ -170,7 +178,7 @@ async fn process(
         let alert = shared.handle.read(|view| numbered(view, account, number))?;
         let Some(alert) = alert else { return Ok(count) };
 
-        let join = Box::new(plan(services, &repository, &index, &alert).await?);
+        let join = Box::new(plan(services, in_use, &repository, &index, &alert).await?);
         shared.propose(Change::JoinSeries { account: account.clone(), join }.into()).await?;
 
         let joined = shared.handle.read(|view| series::of_alert(view, &alert))?;
@@ -188,19 +196,32 @@ async fn process(
 
 async fn plan(
     services: &Services,
+    in_use: &OnceCell<AssetsInUse>,
     repository: &str,
     index: &SeriesIndex,
     alert: &Alert,
 ) -> Result<JoinSeries, Fault> {
     let handle = &services.shared.handle;
-    let mut tags = handle.read(|view| tags_in(view, repository, alert))?;
+    let mut tags = line_tags(services, in_use, repository, alert).await?;
+    let mut causes = causes_of(services, alert.details).await?;
 
     let joined = handle.read(|view| series::of_alert(view, alert))?;
-    let number = joined.map(|series| series.id.number).or_else(|| index.find(&alert.policy, &tags));
+    let mut number =
+        joined.map(|series| series.id.number).or_else(|| index.find(&alert.policy, &tags));
+
+    // Nothing names the line of such an image, so its causes decide. The guess connects no lines.
+    if are_placeholders(&tags) {
+        if let (None, Some(causes)) = (number, &causes) {
+            number = handle.read(|view| series_with_causes(view, repository, alert, causes))?;
+        }
+        if number.is_some() {
+            tags.clear();
+        }
+    }
+
     let id = SeriesId { repository: repository.to_owned(), number: number.unwrap_or(alert.number) };
     let series = handle.read(|view| series::get(view, &alert.account, &id))?;
 
-    let mut causes = causes_of(services, alert.details).await?;
     let mut has_new_cause = false;
     if let Some(series) = series {
         let known: BTreeSet<u64> = series.causes.iter().copied().collect();
@@ -230,12 +251,53 @@ async fn plan(
 }
 
 /// Returns the tags that an alert's image has had in a repository.
-fn tags_in(view: &dyn View, repository: &str, alert: &Alert) -> Result<Vec<String>, StateError> {
-    let image = image::brief(view, &alert.account, &alert.digest)?;
-    let others = image.iter().flat_map(|image| &image.tags).map(ImageTag::full_tag);
-
+///
+/// An image that runs before a pipeline adds it has only a placeholder, because an agent's report must not
+/// move a tag. The tags under which it runs then take the placeholder's place.
+async fn line_tags(
+    services: &Services,
+    in_use: &OnceCell<AssetsInUse>,
+    repository: &str,
+    alert: &Alert,
+) -> Result<Vec<String>, Fault> {
+    let shared = &services.shared;
     let short = |name: String| Some(name.strip_prefix(repository)?.strip_prefix(':')?.to_owned());
-    Ok(std::iter::once(alert.tag.clone()).chain(others).filter_map(short).collect())
+
+    let image = shared.handle.read(|view| image::brief(view, &alert.account, &alert.digest))?;
+    let others = image.iter().flat_map(|image| &image.tags).map(ImageTag::full_tag);
+    let tags: Vec<String> =
+        std::iter::once(alert.tag.clone()).chain(others).filter_map(short).collect();
+    if !are_placeholders(&tags) {
+        return Ok(tags);
+    }
+
+    let in_use = in_use.get_or_try_init(|| AssetsInUse::read(shared, &alert.account)).await?;
+    let reported: Vec<String> = in_use
+        .references(&alert.digest)
+        .filter_map(|reference| short(reference.parse::<Reference>().ok()?.full_tag()?))
+        .collect();
+    Ok(if reported.is_empty() { tags } else { reported })
+}
+
+fn are_placeholders(tags: &[String]) -> bool {
+    tags.iter().all(|tag| is_untagged(tag))
+}
+
+/// Returns the repository's series that has the most of these causes, and at least one.
+fn series_with_causes(
+    view: &dyn View,
+    repository: &str,
+    alert: &Alert,
+    causes: &BTreeSet<u64>,
+) -> Result<Option<u64>, StateError> {
+    let shared_count =
+        |series: &Series| series.causes.iter().filter(|cause| causes.contains(cause)).count();
+
+    let mut all = series::of_repository(view, &alert.account, repository)?;
+    all.retain(|series| series.policy == alert.policy && shared_count(series) > 0);
+
+    let closest = all.iter().min_by_key(|series| Reverse(shared_count(series)));
+    Ok(closest.map(|series| series.id.number))
 }
 
 /// Returns the causes that the previous build has now. New feed data may have added some since it joined.

@@ -32,6 +32,9 @@ pub const INTEGRATIONS_LEVEL: u32 = 15;
 /// The first cluster version in which chat and email get one message for the events of a change, people
 /// get the new findings of images in use that have no tag, and topics store [`RELEASE_DETAIL`].
 pub const CHANGES_LEVEL: u32 = 24;
+/// The first cluster version in which neither a change nor an upgrade puts several topics into a message for
+/// a custom template.
+pub const TEMPLATE_LEVEL: u32 = 25;
 
 /// Event type for a changed verdict of an image.
 pub const IMAGE_VERDICT_EVENT: &str = "user.checks.tag.policy_evaluation.update";

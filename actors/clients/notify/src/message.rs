@@ -85,7 +85,8 @@ pub struct Resource {
     pub id: String,
     /// Additional information; may be empty.
     pub note: String,
-    /// A tag if `id` is the digest of an image that has one, and otherwise `id`.
+    /// A tag if `id` is the digest of an image that has one, and otherwise `id`. An image that
+    /// its tag has left is marked as an earlier build.
     pub name: String,
     /// The digest of an image that the event identifies by tag or digest; empty if unknown.
     #[serde(default)]
@@ -169,7 +170,10 @@ impl TopicBuilder<'_> {
         let name = name.unwrap_or_else(|| stored.id.clone());
         // The console would look for the resource in the reader's own account.
         let has_link = !self.console.is_empty() && stored.account == *self.account;
-        let path = resource_path(row, &stored.id, &name).filter(|_| has_link);
+        // An earlier build of a tag has another name, and only its digest leads to it.
+        let image_digest = digest.map(|digest| digest.to_string()).unwrap_or_default();
+        let id = if digest.is_some() && name != stored.id { &image_digest } else { &stored.id };
+        let path = resource_path(row, id, &name).filter(|_| has_link);
         let finding_count = note.as_ref().map_or(findings.len(), |it| it.finding_count as usize);
         findings.truncate(ASSET_FINDINGS_MAX);
         let more_findings = finding_count.saturating_sub(findings.len());
@@ -180,7 +184,7 @@ impl TopicBuilder<'_> {
             id: stored.id.clone(),
             note: note.map_or_else(|| stored.note.clone(), |note| note.text()),
             name,
-            image_digest: digest.map(|digest| digest.to_string()).unwrap_or_default(),
+            image_digest,
             url: path.map(|path| format!("{}/console/{path}", self.console)).unwrap_or_default(),
             running: is_running,
             findings,
@@ -286,11 +290,12 @@ impl Message {
         Self::with_topics(delivery, console, topics(delivery, console, &AssetLookup::new()))
     }
 
-    /// Like [`Self::of`], with details about the assets. Chat and email get each fact once.
+    /// Like [`Self::of`], with details about the assets. Chat and email get each fact once, unless a
+    /// custom template may look for it in another topic.
     #[must_use]
     pub fn for_endpoint(delivery: &Delivery, endpoint: &Endpoint, assets: &AssetLookup) -> Self {
         let mut topics = topics(delivery, &endpoint.console_url, assets);
-        if endpoint.is_chat_or_email() {
+        if endpoint.is_chat_or_email() && !endpoint.has_template() {
             remove_repeats(&mut topics);
         }
         Self::with_topics(delivery, &endpoint.console_url, topics)

@@ -4,8 +4,10 @@
 use crate::message::{Resource, Topic};
 use crate::title::title;
 use kedge_model::alert::{CLOSED_EVENT, OPENED_EVENT};
+use kedge_model::limits::TOPIC_RELEASES_MAX;
 use kedge_model::notification::{IMAGE_VERDICT_EVENT, VULNERABILITIES_EVENT};
 use kedge_model::triage::NEW_FINDINGS_EVENT;
+use std::collections::BTreeSet;
 
 /// Also puts the alerts first, so that they give the message its title.
 pub(crate) fn remove_repeats(topics: &mut Vec<Topic>) {
@@ -15,13 +17,31 @@ pub(crate) fn remove_repeats(topics: &mut Vec<Topic>) {
     let opened = find(OPENED_EVENT);
     let closed = find(CLOSED_EVENT);
 
-    topics.retain_mut(|topic| match topic.event.as_str() {
-        IMAGE_VERDICT_EVENT => keep_other_verdicts(topic, opened.as_ref(), closed.as_ref()),
-        VULNERABILITIES_EVENT | NEW_FINDINGS_EVENT => {
-            !opened.as_ref().is_some_and(|alerts| repeats_findings(topic, alerts))
-        }
-        _ => true,
+    topics.retain_mut(|topic| {
+        topic.event != IMAGE_VERDICT_EVENT
+            || keep_other_verdicts(topic, opened.as_ref(), closed.as_ref())
     });
+
+    let is_repeat = |topic: &mut Topic| {
+        [VULNERABILITIES_EVENT, NEW_FINDINGS_EVENT].contains(&topic.event.as_str())
+            && opened.as_ref().is_some_and(|alerts| repeats_findings(topic, alerts))
+    };
+    let repeats: Vec<Topic> = topics.extract_if(.., is_repeat).collect();
+    if let Some(alerts) = topics.iter_mut().find(|topic| topic.event == OPENED_EVENT) {
+        add_releases(alerts, repeats);
+    }
+}
+
+/// An alert is about an image, but its vulnerability can also affect a release that has only an SBOM.
+fn add_releases(alerts: &mut Topic, repeats: Vec<Topic>) {
+    let mut releases: BTreeSet<String> = alerts.releases.drain(..).collect();
+    for topic in repeats {
+        releases.extend(topic.releases);
+        alerts.more_releases |= topic.more_releases;
+    }
+
+    alerts.more_releases |= releases.len() > TOPIC_RELEASES_MAX;
+    alerts.releases = releases.into_iter().take(TOPIC_RELEASES_MAX).collect();
 }
 
 /// A tag can name different images, and an image can have several names.

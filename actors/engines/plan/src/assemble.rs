@@ -4,38 +4,53 @@ use crate::base::{self, BaseLayers, Rebased};
 use crate::findings;
 use crate::gate::Assessment;
 use crate::input::{Asset, Checks};
+use crate::limits::REQUIRED_NAMES_MAX;
 use crate::minimal::{self, Assessments};
 use crate::reasons;
 use crate::scenario::{Change, Scenario, State};
 use crate::steps::{Describer, other_base};
-use crate::text::{agree, count};
+use crate::text::{agree, count, list_up_to};
 use kedge_artifact::finding::Finding;
 use kedge_artifact::not_checked::not_checked;
 use kedge_remedy::{FixPlan, FixStep, FixStepKind, NotChecked, PlanBase, PlanOutcome, PlanVerdict};
+use std::collections::BTreeSet;
 
-/// Computes the fix plan of an asset.
-#[must_use]
-pub fn plan(asset: &Asset<'_>, checks: &Checks<'_>) -> FixPlan {
-    plan_with_selection(asset, checks, &|_| false)
+/// How a plan divides the updates of OS packages.
+#[derive(Clone, Copy)]
+enum OsSteps<'a> {
+    One,
+    /// By whether an update is required, and whether it fixes a selected finding.
+    Separate(&'a dyn Fn(&Finding) -> bool),
 }
 
-/// Like [`plan`], but the OS packages with a selected finding get their own step.
+/// Computes the fix plan of an asset. All OS packages are one step, which scripts rely on.
+#[must_use]
+pub fn plan(asset: &Asset<'_>, checks: &Checks<'_>) -> FixPlan {
+    plan_on_best_base(asset, checks, OsSteps::One)
+}
+
+/// Like [`plan`], but for a message that shows only some steps. The OS packages that are required get their
+/// own step, and so do those with a selected finding.
 #[must_use]
 pub fn plan_with_selection(
     asset: &Asset<'_>,
     checks: &Checks<'_>,
     is_selected: &dyn Fn(&Finding) -> bool,
 ) -> FixPlan {
+    plan_on_best_base(asset, checks, OsSteps::Separate(is_selected))
+}
+
+fn plan_on_best_base(asset: &Asset<'_>, checks: &Checks<'_>, os_steps: OsSteps<'_>) -> FixPlan {
     let mut notes = Vec::new();
     let bases = base::compare(asset, checks, &mut notes);
     let is_blocked = |plan: &FixPlan| plan.after_required.verdict == Some(PlanVerdict::Blocked);
-    let mut plan = assemble(asset, checks, bases.first(), is_selected);
+    let mut plan = assemble(asset, checks, bases.first(), os_steps);
     let mut chosen = bases.first();
     if let Some(first) = chosen.filter(|_| is_blocked(&plan)) {
         // A base from a later series may pass. So may the current base, if a rule rejects the others.
         let later = bases.iter().find(|it| !it.is_in_series && it.risk() < first.risk());
         let others = later.map(Some).into_iter().chain([None]);
-        let mut plans = others.map(|base| (assemble(asset, checks, base, is_selected), base));
+        let mut plans = others.map(|base| (assemble(asset, checks, base, os_steps), base));
         if let Some(passing) = plans.find(|(plan, _)| !is_blocked(plan)) {
             let name = asset.candidates[first.candidate].name;
             notes.push(format!("On {name}, the image would still be blocked."));
@@ -59,18 +74,35 @@ fn assemble(
     asset: &Asset<'_>,
     checks: &Checks<'_>,
     base: Option<&Rebased>,
-    is_selected: &dyn Fn(&Finding) -> bool,
+    os_steps: OsSteps<'_>,
 ) -> FixPlan {
     let mut scenario = smallest_upgrades(Scenario::new(asset, checks, base), checks);
     let assessments = Assessments::of(&scenario, checks);
     let mut required = minimal::select(&scenario, checks, &assessments);
+
+    let is_selected: &dyn Fn(&Finding) -> bool = match os_steps {
+        OsSteps::One => &|_| false,
+        OsSteps::Separate(is_selected) => is_selected,
+    };
     required.changes = scenario.join_os_packages(&required.changes, is_selected);
+
+    let os_note =
+        required_os_note(&scenario, &required.changes).filter(|_| matches!(os_steps, OsSteps::One));
+    if os_note.is_some() {
+        // The other updates now come with the required ones, and can change the verdict.
+        scenario.join_os_packages(&[], is_selected);
+        required = minimal::select(&scenario, checks, &assessments);
+    }
 
     let describer = Describer::new(&scenario, &assessments);
     let mut steps: Vec<FixStep> = scenario.changes.iter().map(|it| describer.step(it)).collect();
     for &index in &required.changes {
         steps[index].required = true;
     }
+    if let Some(step) = steps.iter_mut().find(|step| step.kind == FixStepKind::OsPackages) {
+        step.notes.extend(os_note);
+    }
+
     let all: Vec<usize> = (0..steps.len()).collect();
     let [now, after_required, after_all] =
         [&[][..], &required.changes[..], &all[..]].map(|selection| scenario.apply(selection));
@@ -109,6 +141,22 @@ fn assemble(
         plan.notes.push("Some of the required changes may not be needed to pass.".into());
     }
     plan
+}
+
+/// Names the required OS packages. Returns `None` if all of them or none are required.
+fn required_os_note(scenario: &Scenario<'_>, required: &[usize]) -> Option<String> {
+    let changes = scenario.changes.iter().enumerate();
+    let (needed, optional): (Vec<_>, Vec<_>) = changes
+        .filter(|(_, change)| change.kind == FixStepKind::OsPackages)
+        .partition(|(index, _)| required.contains(index));
+    if needed.is_empty() || optional.is_empty() {
+        return None;
+    }
+
+    let packages = needed.iter().flat_map(|(_, change)| &change.packages);
+    let names: BTreeSet<&str> = packages.map(|(package, _)| package.name.as_str()).collect();
+    let names = list_up_to(REQUIRED_NAMES_MAX, &Vec::from_iter(names));
+    Some(format!("Only {names} must change. The other updates lower the risk."))
 }
 
 /// Replaces each major upgrade that is not needed to pass.

@@ -17,5 +17,8 @@ pub const VIA_MAX: usize = 5;
 /// Projects or environments that one sentence names. A step's `packages` have all locations.
 pub const PLACES_MAX: usize = 20;
 
+/// OS packages that a note names as required.
+pub const REQUIRED_NAMES_MAX: usize = 20;
+
 /// Messages that are kept for one policy rule.
 pub const MESSAGES_MAX: usize = 5;

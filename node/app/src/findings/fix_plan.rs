@@ -46,7 +46,8 @@ struct Base<T> {
     content: T,
 }
 
-/// The findings of a ticket, whose OS packages get their own step.
+/// The findings of a ticket or message. A plan for a selection has separate steps for their OS packages and
+/// for the required ones. The API has no selection, because it promises one step for all OS packages.
 #[derive(Clone, Default)]
 pub(super) struct SelectedFindings {
     pub(super) vulnerabilities: HashSet<String>,
@@ -64,7 +65,7 @@ async fn get_image_fix_plan(
     caller: &Identity,
     GetImageFixPlan { image_digest, query }: GetImageFixPlan,
 ) -> Result<FixPlan, AppError> {
-    plan_image(cx, caller, &image_digest, query, SelectedFindings::default()).await
+    plan_image(cx, caller, &image_digest, query, None).await
 }
 
 pub(super) async fn plan_image(
@@ -72,7 +73,7 @@ pub(super) async fn plan_image(
     caller: &Identity,
     image_digest: &str,
     FixPlanQuery { tag, policy_id }: FixPlanQuery,
-    selected: SelectedFindings,
+    selected: Option<SelectedFindings>,
 ) -> Result<FixPlan, AppError> {
     let reference = tag.as_deref().map(parse_tag).transpose()?;
     let image = images::analyzed_image(cx, caller, image_digest, Permission::GetImage).await?;
@@ -89,7 +90,7 @@ pub(super) async fn plan_image(
     let predictor = evaluator.predictor(&image, mapped, policy_id.as_deref()).await?;
     let bases = bases(cx, &image).await?;
     let name = tag.unwrap_or_else(|| image.digest.to_string());
-    crate::blocking(move || compute(&name, "image", &predictor, &bases, &selected)).await
+    crate::blocking(move || compute(&name, "image", &predictor, &bases, selected.as_ref())).await
 }
 
 /// Plans for a denial or a message, which have no caller and may name any image of the account.
@@ -102,8 +103,8 @@ pub(crate) async fn image_plan(
     let evaluator = cx.system().evaluator();
     let predictor = evaluator.predictor(image, Name::of_full_tag(tag), Some(policy_id)).await?;
     let (bases, name) = (bases(cx, image).await?, tag.to_owned());
-    let selected = SelectedFindings::default();
-    crate::blocking(move || compute(&name, "image", &predictor, &bases, &selected)).await
+    let selected = Some(SelectedFindings::default());
+    crate::blocking(move || compute(&name, "image", &predictor, &bases, selected.as_ref())).await
 }
 
 async fn get_source_fix_plan(
@@ -111,7 +112,7 @@ async fn get_source_fix_plan(
     caller: &Identity,
     GetSourceFixPlan { source_id, query }: GetSourceFixPlan,
 ) -> Result<FixPlan, AppError> {
-    plan_source(cx, caller, &source_id, query, SelectedFindings::default()).await
+    plan_source(cx, caller, &source_id, query, None).await
 }
 
 pub(super) async fn plan_source(
@@ -119,7 +120,7 @@ pub(super) async fn plan_source(
     caller: &Identity,
     source_id: &str,
     SourceFixPlanQuery { policy_id }: SourceFixPlanQuery,
-    selected: SelectedFindings,
+    selected: Option<SelectedFindings>,
 ) -> Result<FixPlan, AppError> {
     let source = find_source(cx, caller, source_id).await?;
     let policy_id =
@@ -128,7 +129,8 @@ pub(super) async fn plan_source(
     let predictor = cx.system().evaluator().predictor(&source, name, policy_id.as_deref()).await?;
     let noun = if source.name.is_repository() { "source" } else { "SBOM" };
     let name = source.name.to_string();
-    crate::blocking(move || compute(&name, noun, &predictor, &Bases::default(), &selected)).await
+    crate::blocking(move || compute(&name, noun, &predictor, &Bases::default(), selected.as_ref()))
+        .await
 }
 
 /// Returns the requested policy, or else the active policy. Returns `None` if there is none, or if
@@ -228,7 +230,7 @@ fn compute(
     noun: &str,
     predictor: &Predictor,
     bases: &Bases,
-    selected: &SelectedFindings,
+    selected: Option<&SelectedFindings>,
 ) -> FixPlan {
     let (sbom, matches) = (predictor.sbom(), predictor.matches());
     let base = bases.current.as_ref().map(|Base { name, digest, content }| CurrentBase {
@@ -258,9 +260,13 @@ fn compute(
         threshold: Threshold::default(),
         accepts_gap: &|_| false,
     };
-    let is_selected =
-        |finding: &Finding| selected.contains(finding.display_id(), &finding.package_name);
-    let mut plan = kedge_plan::plan_with_selection(&asset, &checks, &is_selected);
+
+    let mut plan = match selected {
+        Some(selected) => kedge_plan::plan_with_selection(&asset, &checks, &|finding: &Finding| {
+            selected.contains(finding.display_id(), &finding.package_name)
+        }),
+        None => kedge_plan::plan(&asset, &checks),
+    };
     let has = |kind| plan.steps.iter().any(|step| step.kind == kind);
     if has(FixStepKind::OsPackages) && !has(FixStepKind::BaseImage) {
         plan.notes.extend(bases.advice.clone());

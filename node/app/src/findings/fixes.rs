@@ -150,11 +150,11 @@ async fn selected_steps(
     let mut steps = match asset.kind {
         AssetKind::Image => {
             let query = FixPlanQuery::default();
-            plan_image(cx, caller, &asset.id(), query, selected.clone()).await?.steps
+            plan_image(cx, caller, &asset.id(), query, Some(selected.clone())).await?.steps
         }
         AssetKind::Source | AssetKind::Sbom => {
             let query = SourceFixPlanQuery::default();
-            plan_source(cx, caller, &asset.id(), query, selected.clone()).await?.steps
+            plan_source(cx, caller, &asset.id(), query, Some(selected.clone())).await?.steps
         }
     };
 

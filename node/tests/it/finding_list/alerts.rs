@@ -2,6 +2,7 @@
 
 use super::DJANGO;
 use super::fixture::{Fixture, column, delete, get, post, put, python_image, text};
+use crate::admission;
 use crate::github::FakeGitHub;
 use kedge_model::alert::{CLOSED_EVENT, OPENED_EVENT};
 use kedge_state::alert::series;
@@ -169,4 +170,85 @@ async fn the_alert_of_a_moved_tag_follows_a_rollback_and_the_next_deployment() {
     fixture.expect_alerts(&[]).await;
     let closed = get(&fixture.node.admin, "/kedge/v1/alerts?state=closed").await;
     assert_eq!(closed["alerts"].as_array().unwrap().len(), 2);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_breakglass_image_keeps_the_alert_of_a_moved_tag() {
+    let fixture = Fixture::start().await;
+    let old = fixture.add_promoted_build().await;
+    let rules = json!([{"name": "emergency", "mode": "breakglass"}]);
+    let webhook = admission::webhook(&fixture.node, rules, "block").await;
+
+    let pod = admission::pod(&format!("{}/prod/app:live", fixture.registry.host()));
+    admission::answer(&fixture.node, &webhook, &pod).await;
+
+    fixture.expect_alert_after_rebuild(&old).await;
+}
+
+impl Fixture {
+    async fn open_issues_for_alerts(&self) -> FakeGitHub {
+        let github = FakeGitHub::start().await;
+        let endpoint = json!({"kind": "github", "configuration": github.configuration(),
+            "pace": {"every": "event"}});
+
+        post(&self.node.admin, "/kedge/v1/notifications/endpoints", &endpoint).await;
+        github
+    }
+
+    /// Runs a new build of `shop/app` that only automatic analysis adds. `tag` is empty or starts with `:`.
+    async fn run_unknown_build(&self, build: &str, tag: &str) -> String {
+        let image = python_image(&[DJANGO, (build, "1")]);
+        let digest = image.manifest.digest.clone();
+        self.registry.push("shop/app", build, &image);
+
+        let id = |number: u32| format!("00000000-0000-4000-8000-{number:012}");
+        let container = json!({"id": build, "name": "main", "pod_uid": id(2), "image_digest": digest,
+            "image_tag": format!("{}/shop/app{tag}@{digest}", self.registry.host())});
+        let report = json!({"cluster_name": build, "timestamp": "2026-01-01T10:00:00Z",
+            "namespaces": [{"uid": id(1), "name": "shop"}], "nodes": [], "containers": [container],
+            "pods": [{"uid": id(2), "name": "app", "namespace_uid": id(1)}]});
+
+        post(&self.node.admin, "/v2/kubernetes-inventory", &report).await;
+
+        let is_added = |image: &Value| {
+            self.node.node().system().tasks().run_now("analyze_running");
+            image["analysis_status"] == "analyzed"
+        };
+        self.settle(&format!("/v2/images/{digest}"), is_added).await;
+        digest
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_build_that_runs_before_it_is_added_continues_its_line() {
+    let fixture = Fixture::start().await;
+    let _github = fixture.open_issues_for_alerts().await;
+    let analysis = json!({"enabled": true, "images_an_hour": 200});
+    put(&fixture.node.admin, "/kedge/v1/running-images/analysis", &analysis).await;
+
+    let first = fixture.add_build("shop/app", &["live"], &[DJANGO]).await;
+    let messages = fixture.expect_alerts(&[&first]).await;
+    assert_eq!(messages, [OPENED_EVENT]);
+
+    let second = fixture.run_unknown_build("second", ":live").await;
+    assert_eq!(fixture.expect_alerts(&[&first, &second]).await, messages);
+
+    let untagged = fixture.run_unknown_build("untagged", "").await;
+    assert_eq!(fixture.expect_alerts(&[&first, &second, &untagged]).await, messages);
+
+    // Another tag is another line.
+    let canary = fixture.run_unknown_build("third", ":canary").await;
+    let messages = fixture.expect_alerts(&[&first, &second, &untagged, &canary]).await;
+    assert_eq!(messages, [OPENED_EVENT; 2]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn daily_builds_keep_their_issue_in_the_next_year() {
+    let fixture = Fixture::start().await;
+    let _github = fixture.open_issues_for_alerts().await;
+    let december = fixture.add_build("shop/app", &["2026.12.31"], &[DJANGO]).await;
+    fixture.expect_alerts(&[&december]).await;
+
+    let january = fixture.add_build("shop/app", &["2027.01.01"], &[DJANGO]).await;
+    assert_eq!(fixture.expect_alerts(&[&december, &january]).await, [OPENED_EVENT]);
 }

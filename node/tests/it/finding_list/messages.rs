@@ -1,6 +1,6 @@
 //! The content of messages about a new vulnerability.
 
-use super::fixture::{Fixture, get, post, put, text};
+use super::fixture::{Fixture, Upload, get, post, put, text, upload};
 use crate::github::FakeGitHub;
 use crate::notifications::{Received, receiver};
 use kedge_artifact::time::DAY_MS;
@@ -17,13 +17,7 @@ const UNAFFECTED: (&str, &str) = ("alpha", "2.0");
 impl Fixture {
     /// Adds the image to a supported release, and waits until it is in use.
     async fn release_as(&self, application: &str, version: &str, image: &str) {
-        let admin = &self.node.admin;
-        post(admin, "/v2/applications", &json!({"name": application})).await;
-        let versions = format!("/v2/applications/{application}/versions");
-        post(admin, &versions, &json!({"version_name": version})).await;
-        let artifacts =
-            format!("/kedge/v1/applications/{application}/versions/{version}/artifacts");
-        post(admin, &artifacts, &json!({"images": [image]})).await;
+        self.add_release(application, version, &json!({"images": [image]})).await;
 
         let digest = image.parse().unwrap();
         let handle = self.node.node().handle();
@@ -31,6 +25,27 @@ impl Fixture {
             handle.read(|it| usage::reason(it, &"admin".into(), &digest)).unwrap().is_some()
         };
         self.settle("/v2/status", is_marked).await;
+    }
+
+    async fn add_release(&self, application: &str, version: &str, members: &Value) {
+        let admin = &self.node.admin;
+        post(admin, "/v2/applications", &json!({"name": application})).await;
+        let versions = format!("/v2/applications/{application}/versions");
+        post(admin, &versions, &json!({"version_name": version})).await;
+        let artifacts =
+            format!("/kedge/v1/applications/{application}/versions/{version}/artifacts");
+        post(admin, &artifacts, members).await;
+    }
+
+    async fn deny_vulnerability(&self) {
+        let admin = &self.node.admin;
+        let rule = json!({"id": "r", "gate": "vulnerabilities", "trigger": "denylist", "action": "STOP",
+            "params": [{"name": "vulnerability_ids", "value": CVE}]});
+        let mut record = get(admin, "/v2/policies?detail=true").await[0].clone();
+        record["policy"]["rule_sets"][0]["rules"] = json!([rule]);
+
+        let path = format!("/v2/policies/{}?active=true", text(&record["policy_id"]));
+        put(admin, &path, &record).await;
     }
 
     async fn add_chat(&self, mut endpoint: Value) -> UnboundedReceiver<Received> {
@@ -54,26 +69,30 @@ impl Fixture {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_denylisted_vulnerability_is_named_once_with_its_fix_and_release() {
+async fn a_denylisted_vulnerability_is_named_once_with_its_fix_and_releases() {
     let fixture = Fixture::start().await;
     let admin = &fixture.node.admin;
     let clock = &fixture.node.config().clock_offset;
     clock.add_ms(-7 * DAY_MS);
 
-    let rule = json!({"id": "r", "gate": "vulnerabilities", "trigger": "denylist", "action": "STOP",
-        "params": [{"name": "vulnerability_ids", "value": CVE}]});
-    let mut record = get(admin, "/v2/policies?detail=true").await[0].clone();
-    record["policy"]["rule_sets"][0]["rules"] = json!([rule]);
-    put(admin, &format!("/v2/policies/{}?active=true", text(&record["policy_id"])), &record).await;
-
+    fixture.deny_vulnerability().await;
     let image = fixture.add_build("shop/app", &["1.4.0"], &[AFFECTED]).await;
     fixture.release_as("shop", "1.4", &image).await;
     fixture.settle("/kedge/v1/assets", |page| page["rows"][0]["verdict"] == "go").await;
 
+    let sbom = Upload { host: "", name: "firmware", version: "1", packages: &[AFFECTED] };
+    fixture.add_release("device", "1", &json!({"sources": [upload(admin, &sbom).await]})).await;
+
     // A digest has all three topics, however slowly the tasks run.
     let mut chat = fixture.add_chat(json!({"pace": {"every": "week"}})).await;
+    let template = "{% for topic in topics %}{% for it in topic.vulnerabilities %}new {{ it.id }}\
+                    {% endfor %}{% endfor %}";
+    let mut custom =
+        fixture.add_chat(json!({"pace": {"every": "week"}, "body_template": template})).await;
+
     fixture.publish_vulnerability().await;
-    let has_topic = |event: &str| fixture.queued_topics().iter().any(|it| it.event == event);
+    let has_topic =
+        |event: &str| fixture.queued_topics().iter().filter(|it| it.event == event).count() == 2;
     fixture
         .settle("/v2/status", |_| has_topic(OPENED_EVENT) && has_topic(VULNERABILITIES_EVENT))
         .await;
@@ -81,12 +100,37 @@ async fn a_denylisted_vulnerability_is_named_once_with_its_fix_and_release() {
 
     let message = chat.recv().await.unwrap().1;
     let title = format!("{}/shop/app:1.4.0 is blocked by {CVE} (low)", fixture.registry.host());
-    assert_eq!(message["text"], title);
+    assert!(text(&message["text"]).starts_with(&title), "{message}");
 
     let body = message["blocks"].to_string();
-    for part in ["in alpha 1.0", "Fix: Upgrade alpha 1.0 → 2.0", "Supported releases: shop@1.4"] {
+    for part in ["in alpha 1.0", "Fix: Upgrade alpha 1.0 → 2.0", "releases: device@1, shop@1.4"] {
         assert_eq!(body.matches(part).count(), 1, "{part}: {body}");
     }
+
+    let custom = custom.recv().await.unwrap().1.to_string();
+    assert!(custom.contains(&format!("new {CVE}")), "{custom}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_alert_names_the_earlier_build_of_a_tag_that_passes() {
+    let fixture = Fixture::start().await;
+    fixture.deny_vulnerability().await;
+    let released = fixture.add_build("shop/app", &["live"], &[AFFECTED]).await;
+    fixture.release_as("shop", "1.4", &released).await;
+    fixture.add_build("shop/app", &["live"], &[UNAFFECTED]).await;
+
+    let endpoint = json!({"selectors": [{"type": OPENED_EVENT}], "pace": {"every": "event"},
+        "console_url": "https://kedge.example"});
+    let mut chat = fixture.add_chat(endpoint).await;
+    fixture.publish_vulnerability().await;
+
+    let message = chat.recv().await.unwrap().1;
+    let name =
+        format!("{}/shop/app:live (earlier build {})", fixture.registry.host(), &released[7..19]);
+    assert_eq!(message["text"], format!("{name} is blocked by {CVE} (low)"));
+
+    let link = format!("asset?name=sha256%3A{}", &released[7..]);
+    assert!(message.to_string().contains(&link), "{message}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -88,6 +88,13 @@ impl Endpoint {
         self.is_for_people() && !self.tracks_incidents()
     }
 
+    /// Returns true if a custom template renders the title or the body. It may read only the first topic, or
+    /// only the topics of one type.
+    #[must_use]
+    pub const fn has_template(&self) -> bool {
+        !self.title_template.is_empty() || !self.body_template.is_empty()
+    }
+
     /// Returns true if each message opens an incident or issue that kedge can close.
     #[must_use]
     pub const fn tracks_incidents(&self) -> bool {

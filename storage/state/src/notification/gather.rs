@@ -10,7 +10,7 @@ use kedge_model::alert::{CLOSED_EVENT, OPENED_EVENT};
 use kedge_model::job::Job;
 use kedge_model::limits::{GATHER_MS, GATHER_MS_MAX, TOPICS_MAX};
 use kedge_model::notification::{
-    CHANGES_LEVEL, Delivery, Endpoint, EndpointState, OpenDelivery, Rhythm, Topic,
+    CHANGES_LEVEL, Delivery, Endpoint, EndpointState, OpenDelivery, Rhythm, TEMPLATE_LEVEL, Topic,
     VULNERABILITIES_EVENT,
 };
 use kedge_model::source::VERDICT_EVENT;
@@ -34,6 +34,11 @@ fn applies(work: &Work<'_, '_>, endpoint: &Endpoint) -> bool {
     work.knows(CHANGES_LEVEL)
         && endpoint.is_chat_or_email()
         && endpoint.pace.rhythm == Rhythm::Cause
+        && !needs_single_topics(work, endpoint)
+}
+
+pub(super) fn needs_single_topics(work: &Work<'_, '_>, endpoint: &Endpoint) -> bool {
+    work.knows(TEMPLATE_LEVEL) && endpoint.has_template()
 }
 
 /// Returns the message that gathers the current change.

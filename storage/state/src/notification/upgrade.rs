@@ -2,7 +2,7 @@
 //! and findings of many assets in use, and several tasks report them at different times.
 
 use super::pace::Deferral;
-use super::{incident, topic};
+use super::{gather, incident, topic};
 use crate::apply::{Result, Work};
 use crate::{usage, version};
 use kedge_model::alert::{OPENED_EVENT, SERIES_LEVEL};
@@ -25,7 +25,7 @@ pub(super) fn defer_event(
     {
         return Ok(None);
     }
-    defer(work, endpoint)
+    defer(work, endpoint, &event.kind)
 }
 
 pub(super) fn defer_notice(
@@ -33,10 +33,14 @@ pub(super) fn defer_notice(
     endpoint: &Endpoint,
     topic: &Topic,
 ) -> Result<Option<Deferral>> {
-    if topic.event == NEW_FINDINGS_EVENT { defer(work, endpoint) } else { Ok(None) }
+    if topic.event == NEW_FINDINGS_EVENT { defer(work, endpoint, &topic.event) } else { Ok(None) }
 }
 
-fn defer(work: &Work<'_, '_>, endpoint: &Endpoint) -> Result<Option<Deferral>> {
+fn defer(work: &Work<'_, '_>, endpoint: &Endpoint, event: &str) -> Result<Option<Deferral>> {
+    if event != OPENED_EVENT && gather::needs_single_topics(work, endpoint) {
+        return Ok(None);
+    }
+
     // A program may rely on one event in each request.
     let needs_single_events = endpoint.pace.rhythm == Rhythm::Event && !endpoint.is_for_people();
     if !work.knows(SERIES_LEVEL) || needs_single_events {

@@ -331,6 +331,45 @@ fn a_feed_update_that_blocks_an_image_is_one_chat_message_in_any_order() {
     }
 }
 
+fn set_chat_template(world: &mut World) {
+    let mut chat = target("chat", Rhythm::Cause, selector("user.alert.*"));
+    chat.selectors.push(selector("user.checks.*"));
+    chat.body_template = "{{ topics[0].title }}".into();
+    world.ok(user("ann", "acme"), put(chat));
+}
+
+#[test]
+fn a_custom_template_gets_one_message_for_each_topic_of_a_change() {
+    for (level, message_count) in [(24, 1), (25, 4)] {
+        let mut world = chat_and_hook(level);
+        set_chat_template(&mut world);
+
+        let job = start_refresh(&mut world);
+        continue_refresh(&mut world, &job, Some("a"));
+        block(&mut world, "a");
+        continue_refresh(&mut world, &job, None);
+        notify_team(&mut world, "shop", "shop@1");
+
+        assert_eq!(chat_messages(&world).len(), message_count, "version {level}");
+    }
+}
+
+#[test]
+fn a_custom_template_gets_one_topic_in_each_message_after_an_upgrade() {
+    let mut world = chat_and_hook(22);
+    set_chat_template(&mut world);
+    world.now = world.now.plus_ms(DAY_MS);
+    world.raise_to(25);
+
+    block(&mut world, "a");
+    notify_team(&mut world, "shop", "shop@1");
+    notify_team(&mut world, "data", "data@1");
+
+    let chat = chat_messages(&world);
+    let topic_counts: Vec<_> = chat.iter().map(|message| message.topics.len()).collect();
+    assert_eq!(topic_counts, [1; 4]);
+}
+
 #[test]
 fn an_alert_does_not_wait_for_a_slow_refresh() {
     let mut world = chat_and_hook(24);

@@ -127,26 +127,29 @@ fn package_names(step: &FixStep) -> Vec<&str> {
 }
 
 #[test]
-fn only_the_os_packages_that_block_are_required() {
+fn the_one_step_for_os_packages_names_those_that_block() {
     let (sbom, feed) = os_packages();
     let by_id = stop_rule("vulnerabilities", "denylist", &[("vulnerability_ids", "CVE-2030-1")]);
     let by_version = stop_rule("packages", "denylist", &[("name", "perl"), ("version", "1-1")]);
 
-    for (rule, required, optional) in [
-        (by_id, &["curl", "git"][..], &["perl", "zlib"][..]),
-        (by_version, &["perl"], &["curl", "git", "zlib"]),
-    ] {
+    for (rule, required) in [(by_id, "curl and git"), (by_version, "perl")] {
         let plan =
             Setup { policy: Some(&policy(vec![rule])), ..Setup::default() }.plan(&sbom, &feed);
 
         assert_eq!(plan.summary, "1 change makes this image pass");
-        assert_eq!(plan.steps.iter().map(package_names).collect::<Vec<_>>(), [required, optional]);
+        assert_eq!(plan.steps.len(), 1);
+        assert_eq!(package_names(&plan.steps[0]).len(), 4);
+        assert_eq!(plan.after_required.findings, plan.after_all.findings);
+
+        let note = format!("Only {required} must change. The other updates lower the risk.");
+        assert_eq!(plan.steps[0].notes, [note]);
     }
 }
 
 #[test]
-fn the_os_packages_of_selected_findings_are_their_own_step() {
+fn the_required_and_the_selected_os_packages_are_their_own_steps_in_a_message() {
     let (sbom, feed) = os_packages();
+    let feed = feed.with("debian:12 zlib", "CVE-2030-4", SeverityRank::High, &["..2-1"]);
     let matches = feed.find(&sbom);
     let asset = Asset {
         name: "a",
@@ -161,7 +164,8 @@ fn the_os_packages_of_selected_findings_are_their_own_step() {
     let checks = Checks { find: &find, policy: None, threshold: HIGH, accepts_gap: &|_| false };
 
     let plan = kedge_plan::plan_with_selection(&asset, &checks, &|it| it.is_about("CVE-2030-1"));
-    let mut steps: Vec<_> = plan.steps.iter().map(package_names).collect();
+    let mut steps: Vec<_> =
+        plan.steps.iter().map(|step| (package_names(step), step.required)).collect();
     steps.sort();
-    assert_eq!(steps, [["curl", "git"], ["perl", "zlib"]]);
+    assert_eq!(steps, [(vec!["curl", "git"], false), (vec!["perl"], false), (vec!["zlib"], true)]);
 }
