@@ -157,11 +157,6 @@ impl Lists {
         self.numbers.get(digest).copied()
     }
 
-    /// Returns an image's latest verdict.
-    pub(super) fn verdict(&self, digest: &Digest) -> Option<Action> {
-        self.known(self.number(digest)?)?.verdict
-    }
-
     pub(super) fn len(&self) -> u64 {
         self.numbers.len() as u64
     }

@@ -221,24 +221,6 @@ impl Estate {
         off_thread(find).await
     }
 
-    /// Returns the latest verdicts of the active policy for the images. Images without a verdict
-    /// are omitted.
-    pub async fn verdicts(
-        &self,
-        account: &AccountName,
-        images: Vec<Digest>,
-    ) -> Result<HashMap<Digest, Action>, Fault> {
-        let (indexer, account) = (Arc::clone(&self.indexer), account.clone());
-        let find = move || {
-            indexer.refresh_policy(&account)?;
-            let inventory = indexer.inventory.read();
-            let Some(own) = inventory.of(&account) else { return Ok(HashMap::new()) };
-            let with_verdict = |digest| Some((digest, own.lists.verdict(&digest)?));
-            Ok(images.into_iter().filter_map(with_verdict).collect())
-        };
-        off_thread(find).await
-    }
-
     /// Returns a page of the distinct packages in the account's images and, optionally, its sources.
     /// Also returns the number of sources that could not be searched.
     pub async fn packages(

@@ -1,6 +1,7 @@
 //! `kedgectl exception`: accepted risks, each with a reason, an owner and an optional expiry.
 
 use crate::Session;
+use crate::commands::vuln::list_images;
 use crate::exit::{Exit, Failure};
 use crate::output::list::{Column, ListOutput, column, spare, whole, wide};
 use crate::output::table::{Cell, Tone};
@@ -10,6 +11,7 @@ use kedge_api::kedge::exceptions::{
     DeleteException, Exception, ExceptionRequest, ExceptionSubject, ListExceptions,
     PreviewException, PutException,
 };
+use kedge_api::kedge::search::VulnerableImage;
 use kedge_artifact::time::Timestamp;
 
 const NOTES: &str = "\
@@ -100,8 +102,8 @@ async fn add(session: &Session, args: AddArgs) -> Result<(), Failure> {
     };
     if args.dry_run {
         let found = client.call(PreviewException { body: subject }).await?;
-        let columns = [
-            column("IMAGE", |found: &kedge_api::kedge::search::VulnerableImage| {
+        let mut columns = vec![
+            column("IMAGE", |found: &VulnerableImage| {
                 let tag = found.image.tag_history.first().map(|tag| tag.full_tag.as_str());
                 tag.map_or_else(|| found.image.image_digest.to_string(), str::to_owned).into()
             }),
@@ -113,7 +115,12 @@ async fn add(session: &Session, args: AddArgs) -> Result<(), Failure> {
             }),
             wide("IMAGE DIGEST", |found| found.image.image_digest.to_string().into()),
         ];
-        args.output.list(session.out, "ExceptionPreview", &found.images, &columns)?;
+        // The builds of one tag differ only in their digests.
+        if session.out.terminal && args.output.is_plain() {
+            columns.insert(1, whole("DIGEST", |found| found.image.image_digest.short().into()));
+        }
+        list_images(session, &args.output, "ExceptionPreview", &found.images, columns)?;
+
         if !found.sources.is_empty() {
             let (count, names) = (found.sources.len(), found.sources.join(", "));
             session.ui.note(&format!("affected sources and SBOMs: {count} ({names})"));

@@ -6,7 +6,7 @@ use crate::commands::package::{next_page, report_index_coverage};
 use crate::commands::report::{ExportArgs, export};
 use crate::commands::scan::severity;
 use crate::exit::{Exit, Failure};
-use crate::limits::LINKS_SHOWN;
+use crate::limits::{ASSETS_SHOWN, LINKS_SHOWN};
 use crate::output::list::{Column, ListOutput, column, whole, wide, wraps};
 use crate::output::table::{Cell, Tone, plain};
 use crate::text;
@@ -19,6 +19,7 @@ use kedge_api::kedge::search::{
     QueryImagesByVulnerability, SearchVulnerabilities, SearchVulnerabilitiesQuery,
     VulnerabilityRecord, VulnerableImage, VulnerablePackage,
 };
+use kedge_api::kedge::teams::LIMITED_TO_TEAMS;
 use kedge_artifact::advisory::SeverityRank;
 use kedge_client::Client;
 use std::collections::BTreeSet;
@@ -236,7 +237,7 @@ pub(crate) async fn images(
     while page.is_some() {
         let vulnerability_id = id.map(str::to_owned);
         let query = QueryByVulnerabilityQuery { vulnerability_id, page, ..choice.clone() };
-        let found = images_page(session, &client, query).await?;
+        let found = images_page(session, &client, query).await.map_err(|it| for_teams(it, id))?;
         rows.extend(found.images);
         warnings.extend(found.warnings);
         page = next_page(&found.next_page)?;
@@ -276,7 +277,7 @@ pub(crate) async fn images(
             states.join(", ").into()
         }),
     ];
-    output.list(session.out, "VulnerableImageList", &rows, &columns)?;
+    list_images(session, output, "VulnerableImageList", &rows, columns.into())?;
     if rows.is_empty() {
         session.ui.note(&match id {
             Some(id) if is_unknown(&client, id).await => {
@@ -296,6 +297,55 @@ pub(crate) async fn images(
         session.ui.warn(warning);
     }
     Ok(())
+}
+
+/// Lists images, and marks those that are not current. Scripts read the columns, so only a terminal
+/// gets another one.
+pub(crate) fn list_images(
+    session: &Session,
+    output: &ListOutput,
+    kind: &str,
+    rows: &[VulnerableImage],
+    mut columns: Vec<Column<VulnerableImage>>,
+) -> Result<(), Failure> {
+    let older: Vec<_> = rows.iter().filter(|row| row.current == Some(false)).collect();
+    if !older.is_empty() && session.out.terminal && output.is_plain() {
+        columns.push(whole("BUILD", |row| {
+            if row.current == Some(false) {
+                Cell::toned("older", Tone::Dim)
+            } else {
+                "current".into()
+            }
+        }));
+    }
+    output.list(session.out, kind, rows, &columns)?;
+
+    if !older.is_empty() && output.has_table() {
+        let mut digests: Vec<String> =
+            older.iter().take(ASSETS_SHOWN).map(|row| row.image.image_digest.short()).collect();
+        let more = older.len() - digests.len();
+        digests.extend((more > 0).then(|| format!("and {more} more")));
+
+        let builds = text::count(older.len(), "older build");
+        session.ui.note(&format!(
+            "includes {builds} that 'finding list' shows only with --assets all: {}",
+            digests.join(", ")
+        ));
+    }
+    Ok(())
+}
+
+/// Suggests the equivalent command to a user whose role is limited to teams.
+fn for_teams(failure: Failure, id: Option<&str>) -> Failure {
+    if !failure.message.contains(LIMITED_TO_TEAMS) {
+        return failure;
+    }
+
+    let filter = id.map_or_else(
+        || "--exploited".to_owned(),
+        |id| format!("--vulnerability {}", text::shell(id)),
+    );
+    failure.hint(format!("search your teams with 'kedgectl finding list {filter} --group asset'"))
 }
 
 /// Requests a page that includes suppressed findings, if the node supports that.

@@ -206,6 +206,46 @@ fn an_incomplete_search_of_images_reports_no_absence() {
 }
 
 #[test]
+fn older_builds_are_named_beside_the_piped_table() {
+    let older = format!("sha256:{}", "7".repeat(64));
+    let found = |digest: &str, current: bool| {
+        json!({"image": {"image_digest": digest, "tag_history": []}, "affected_packages": [],
+            "current": current})
+    };
+    let images = json!({"page": "1", "next_page": "", "returned_count": 2, "has_more": false,
+        "looked_at": {"indexed": 2, "images": 2}, "images": [found(DIGEST, true), found(&older, false)]});
+    let stub = Stub::new(vec![
+        ("GET /kedge/v1/query/images/by-vulnerability", 200, images.to_string()),
+        ("POST /kedge/v1/exceptions/preview", 200, images.to_string()),
+    ]);
+
+    for (command, header) in [
+        ("vuln images CVE-1", "TAG DIGEST VERDICT PACKAGES FIXED IN STATUS"),
+        ("exception add CVE-1 --reason r --dry-run", "IMAGE PACKAGES"),
+    ] {
+        let run = home(&stub).ok(&command.split(' ').collect::<Vec<_>>());
+        let titles: Vec<&str> = run.stdout.lines().next().unwrap().split_whitespace().collect();
+
+        assert_eq!(titles.join(" "), header);
+        assert!(run.stderr.contains("includes 1 older build"), "{run:?}");
+        assert!(run.stderr.contains("--assets all: 777777777777\n"), "{run:?}");
+    }
+}
+
+#[test]
+fn a_team_member_is_sent_from_the_search_of_images_to_the_list() {
+    let message = format!(
+        "Not authorized. Requires permissions: domain=admin action=listImages target=*; {}",
+        kedge_api::kedge::teams::LIMITED_TO_TEAMS
+    );
+    let refusal = json!({"message": message, "httpcode": 403, "detail": {}}).to_string();
+    let stub = Stub::new(vec![("GET /kedge/v1/query/images/by-vulnerability", 403, refusal)]);
+
+    let run = home(&stub).run(&["vuln", "images", "CVE-1"]);
+    assert!(run.stderr.contains("finding list --vulnerability CVE-1 --group asset"), "{run:?}");
+}
+
+#[test]
 fn a_search_of_images_names_the_affected_sboms() {
     let empty = json!({"page": "1", "next_page": "", "returned_count": 0, "images": []});
     let images = ("GET /kedge/v1/query/images/by-vulnerability", 200, empty.to_string());

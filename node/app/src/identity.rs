@@ -3,6 +3,7 @@
 use crate::Context;
 use crate::callers::Login;
 use crate::error::AppError;
+use kedge_api::kedge::teams::LIMITED_TO_TEAMS;
 use kedge_api::routes::{Access, Route};
 use kedge_model::account::{AccountState, Role, User};
 use kedge_model::permission::Permission;
@@ -10,7 +11,7 @@ use kedge_model::rejection::{Rejection, RejectionCode};
 use kedge_model::role::FOREVER;
 use kedge_model::tokens::{AccountName, Caller};
 use kedge_state::row::StateError;
-use kedge_state::{access, account};
+use kedge_state::{access, account, team_role};
 
 /// The part of a user's permissions that a login grants.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -160,7 +161,7 @@ impl Context {
                             in with the password";
                 Err(Rejection::new(RejectionCode::Forbidden, text).into())
             }
-            Need::In(account, permission) => self.check_in(identity, account, *permission),
+            Need::In(account, permission) => self.check_whole(identity, account, *permission),
             Need::InTeam(permission) => self.team_limit(identity, *permission).map(drop),
             Need::System(permission) if permission.is_system_wide() => {
                 self.check_in(identity, AccountName::admin(), *permission)
@@ -200,6 +201,35 @@ impl Context {
         permission: Permission,
     ) -> Result<(), AppError> {
         self.authorize(identity, &Need::System(permission))
+    }
+
+    /// Like [`Self::check_in`], but explains why a role in a team is not enough.
+    fn check_whole(
+        &self,
+        identity: &Identity,
+        account: &AccountName,
+        permission: Permission,
+    ) -> Result<(), AppError> {
+        let rejection = match self.check_in(identity, account, permission) {
+            Err(AppError::Rejected(rejection))
+                if rejection.code == RejectionCode::Forbidden
+                    && identity.is_in_scope(account, permission) =>
+            {
+                rejection
+            }
+            result => return result,
+        };
+
+        let now = self.now();
+        let teams = self
+            .handle()
+            .read(|view| team_role::teams(view, &identity.user, account, permission, now))?;
+        if teams.is_empty() {
+            return Err(rejection.into());
+        }
+
+        let text = format!("{}; {LIMITED_TO_TEAMS}", rejection.message);
+        Err(Rejection::new(RejectionCode::Forbidden, text).into())
     }
 
     fn check_in(

@@ -304,6 +304,12 @@ impl Asset {
         Self { repositories: vec![repository.to_owned()], ..self.clone() }
     }
 
+    /// Returns a copy whose [`Self::name`] is another of its names.
+    pub(super) fn displayed_as(&self, name: &str) -> Self {
+        let position = self.inputs.names.iter().position(|own| own == name);
+        Self { name_index: position.unwrap_or(self.name_index), ..self.clone() }
+    }
+
     /// Returns the distinct repositories by their claim to the asset: first those of its current names,
     /// oldest first, and then those of its former names.
     pub(super) fn repositories_by_claim(&self) -> Vec<&str> {
@@ -325,7 +331,7 @@ impl Asset {
         self.source_id.clone().unwrap_or_else(|| self.digest.to_string())
     }
 
-    /// Returns the name under which every list shows the asset.
+    /// Returns the name under which lists show the asset. For the exception, see `open_name`.
     #[must_use]
     pub fn name(&self) -> &str {
         self.inputs.names.get(self.name_index).map_or("", String::as_str)

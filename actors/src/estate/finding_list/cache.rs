@@ -7,7 +7,7 @@ use super::dates::DateReader;
 use super::details::{self, Details};
 use super::feed_update::{FeedChanges, FeedUpdate};
 use super::filter::AssetFilter;
-use super::from_index::{IndexMatcher, IndexMatches};
+use super::from_index::IndexMatches;
 use super::inputs::MatchInputs;
 use super::overlay::Overlay;
 use super::table::Table;
@@ -62,6 +62,8 @@ pub(super) struct Cache {
     pub(super) is_restored: bool,
     /// The earliest time at which the table is stored again.
     pub(super) next_save: Arc<parking_lot::Mutex<Option<Instant>>>,
+    /// Held while images are matched through the index, which happens without the table's lock.
+    pub(super) index_turn: Arc<tokio::sync::Mutex<()>>,
     /// The version of the images, the sources, and the policy and revision of their verdicts in the
     /// table.
     assets: (Option<Arc<()>>, Vec<Source>, (String, u64)),
@@ -266,6 +268,10 @@ impl Cache {
         if filter.needs_details {
             others |= bases::siblings(self, &others);
         }
+        if filter.needs_missing_platforms {
+            let current = filter.current(&self.table);
+            others |= self.table.on_missing_platforms(&(self.table.all() - &current), &current);
+        }
         others.extend(filter.absent_from.and_then(|digest| self.table.number(&digest)));
         others | scope
     }
@@ -277,38 +283,39 @@ impl Cache {
         unchecked & &self.table.sets.analyzed
     }
 
-    /// Takes as many findings as possible from the index, and returns the next assets to match
-    /// through their SBOMs. Blocks.
-    pub(super) fn fill(
-        &mut self,
+    /// Returns the next assets to match through their SBOMs. Blocks.
+    pub(super) fn next_sboms(
+        &self,
         indexer: &Indexer,
         account: &AccountName,
-        filter: &AssetFilter,
-    ) -> Result<Vec<(u32, Arc<Asset>)>, Fault> {
-        self.table.read_unread_files(&indexer.index)?;
+        needed: &Numbers,
+    ) -> Vec<(u32, Arc<Asset>)> {
+        // The images that appear during a rebuild of the index are added in the background.
+        let mut waiting = self.index_candidates(needed);
+        if !indexer.is_rebuilding(Some(account)) {
+            waiting -= self.indexed(&indexer.index, &waiting);
+        }
 
-        let Some(data) = self.table.data.clone() else { return Ok(Vec::new()) };
-        let pending = self.pending(&self.needed(filter));
-        let images = self.index_candidates(&pending);
-
-        // During a rebuild, every query would find new images in the index and wait for them. They
-        // are added in the background instead.
-        let mut waiting = match indexer.is_rebuilding(Some(account)) {
-            true => images,
-            false => self.fill_from_index(&indexer.index, &data, images)?,
-        };
         // Indexing is much faster than matching each image. A few images may be unreadable, and
         // that must be reported.
         if waiting.len() <= ASSETS_AT_A_TIME as u64 {
             waiting.clear();
         }
 
-        let next = (pending - waiting - &self.table.checked).into_iter().take(ASSETS_AT_A_TIME);
-        Ok(self.numbered(next))
+        self.numbered((self.pending(needed) - waiting).into_iter().take(ASSETS_AT_A_TIME))
+    }
+
+    /// Returns the pending images in `scope` to match through the index, or none if they are so few
+    /// that reading their SBOMs is faster. Blocks.
+    pub(super) fn next_from_index(&self, index: &Index, scope: &Numbers) -> Vec<(u32, Arc<Asset>)> {
+        let indexed = self.indexed(index, &self.index_candidates(scope));
+        let few = (self.table.asset_count() / WALK_SHARE).min(ASSETS_AT_A_TIME as u64);
+
+        if indexed.len() > few { self.numbered(indexed.iter()) } else { Vec::new() }
     }
 
     /// Returns the pending images in `scope` whose findings the index may provide.
-    pub(super) fn index_candidates(&self, scope: &Numbers) -> Numbers {
+    fn index_candidates(&self, scope: &Numbers) -> Numbers {
         let images = (self.pending(scope) & &self.table.sets.images) - &self.needing_sbom;
         self.table.subset(&images, |asset| !self.inputs.has_own_inputs(asset))
     }
@@ -317,26 +324,9 @@ impl Cache {
         numbers.map(|number| (number, Arc::clone(self.table.asset(number)))).collect()
     }
 
-    pub(super) fn indexed(&self, index: &Index, images: &Numbers) -> Numbers {
+    fn indexed(&self, index: &Index, images: &Numbers) -> Numbers {
         let is_indexed = |content: Digest| index.number(content.as_bytes()).is_some();
         self.table.subset(images, |it| it.inputs.content.is_some_and(is_indexed))
-    }
-
-    /// Returns the images that are not indexed yet.
-    fn fill_from_index(
-        &mut self,
-        index: &Index,
-        data: &Dataset,
-        images: Numbers,
-    ) -> Result<Numbers, Fault> {
-        let indexed = self.indexed(index, &images);
-        let few = (self.table.asset_count() / WALK_SHARE).min(ASSETS_AT_A_TIME as u64);
-        if indexed.len() > few {
-            let assets = self.numbered(indexed.iter());
-            let found = IndexMatcher::new(index, data, &self.inputs, &assets).match_all()?;
-            self.add_from_index(found);
-        }
-        Ok(images - indexed)
     }
 
     /// Adds matches that were found with this cache's generation and corrections. Blocks.

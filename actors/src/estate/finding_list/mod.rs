@@ -43,6 +43,7 @@ mod inputs;
 mod ledger;
 mod loader;
 mod lost_waivers;
+mod open_name;
 mod overlay;
 mod paths;
 mod places;

@@ -277,6 +277,19 @@ impl Overlay {
         together
     }
 
+    /// Returns the waiver repositories of an asset in which an open finding is open.
+    pub(super) fn open_under(&self, entry: &Entry, asset: u32) -> NameBits {
+        let mut open = entry.open_under(asset);
+        for resolved in self.positions_for(entry).map(|position| &self.resolved[position]) {
+            for index in resolved.set_indexes(&entry.record) {
+                if let Some(lacking) = resolved.partial.get(index).and_then(|set| set.get(&asset)) {
+                    open &= lacking;
+                }
+            }
+        }
+        open
+    }
+
     /// Returns the assets in which a decision covers the record under at least one name.
     pub(super) fn covered_by(&self, table: &Table, id: u64, entry: &Entry) -> Numbers {
         let record = &*entry.record;

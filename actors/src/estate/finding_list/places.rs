@@ -5,6 +5,8 @@
 
 use super::asset::Asset;
 use super::cache::Cache;
+use super::candidates::Candidate;
+use super::open_name::open_name;
 use super::query::{FindingQuery, Grouping};
 use crate::checks::names::repository_part;
 use kedge_estate::Numbers;
@@ -17,6 +19,8 @@ pub(super) struct Places<'a> {
     cache: &'a Cache,
     query: &'a FindingQuery,
     scope: Scope,
+    /// The findings of the selected rows, if these rows name an asset each.
+    row_findings: Option<Vec<&'a Candidate<'a>>>,
     pub(super) indexes: HashMap<String, u32>,
     of_teams: HashMap<&'a str, Numbers>,
     /// The repositories that are in the name of a selected asset.
@@ -28,11 +32,18 @@ pub(super) struct Places<'a> {
 }
 
 impl<'a> Places<'a> {
-    pub(super) fn new(cache: &'a Cache, query: &'a FindingQuery, scope: Scope) -> Self {
+    pub(super) fn new(
+        cache: &'a Cache,
+        query: &'a FindingQuery,
+        scope: Scope,
+        selected: impl Iterator<Item = &'a Candidate<'a>>,
+    ) -> Self {
+        let selects_rows = matches!(query.rows, Some((Grouping::Asset | Grouping::Finding, _)));
         Self {
             cache,
             query,
             scope,
+            row_findings: selects_rows.then(|| selected.collect()),
             indexes: HashMap::new(),
             of_teams: HashMap::new(),
             displayed: BTreeSet::new(),
@@ -100,8 +111,9 @@ impl<'a> Places<'a> {
             let names = if self.scope == Scope::Asset {
                 vec![asset.digest.to_string()]
             } else {
-                self.displayed.insert(repository_part(asset.name()));
-                self.repositories(number, asset)
+                let displayed = self.displayed_repository(number);
+                self.displayed.insert(displayed);
+                self.repositories(number, asset, displayed)
             };
 
             for name in names {
@@ -112,9 +124,16 @@ impl<'a> Places<'a> {
         places
     }
 
+    /// Only a selected row follows the name in the list. Otherwise a repeated command with a digest
+    /// would cover one more repository each time.
+    fn displayed_repository(&self, number: u32) -> &'a str {
+        let findings = self.row_findings.iter().flatten().copied();
+        repository_part(open_name(self.cache, number, findings))
+    }
+
     /// Returns the repositories of an asset that the selection refers to.
-    fn repositories(&self, number: u32, asset: &Asset) -> Vec<String> {
-        let FindingQuery { assets: filter, rows, .. } = self.query;
+    fn repositories(&self, number: u32, asset: &Asset, displayed: &str) -> Vec<String> {
+        let filter = &self.query.assets;
         let mut names = asset.waiver_repositories().to_vec();
         if asset.repositories.len() == 1 {
             return names;
@@ -131,8 +150,7 @@ impl<'a> Places<'a> {
             return names;
         }
 
-        let selects_assets = !filter.ids.is_empty()
-            || matches!(rows, Some((Grouping::Asset | Grouping::Finding, _)));
+        let selects_assets = !filter.ids.is_empty() || self.row_findings.is_some();
         if let Some(pattern) = filter.repository.as_ref().map(|pattern| pattern.to_lowercase()) {
             let matches = |name: &str| asset.only_in(name).is_in_repository(&pattern);
             // The filter may select the image by a former name.
@@ -141,7 +159,7 @@ impl<'a> Places<'a> {
             }
             narrow(&mut names, matches);
         } else if selects_assets {
-            narrow(&mut names, |name| name == repository_part(asset.name()));
+            narrow(&mut names, |name| name == displayed);
         }
         names
     }

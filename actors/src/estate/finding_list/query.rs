@@ -8,6 +8,7 @@ use super::candidates::{Candidate, Selector};
 use super::counts::Tally;
 use super::filter::{AssetFilter, FindingFilter};
 use super::group::{Group, Grouper};
+use super::open_name::under_open_name;
 use super::record::{Priority, Record};
 use super::row::{FindingRow, RowBuilder};
 use super::table::Entry;
@@ -282,7 +283,13 @@ impl<'a> Pager<'a> {
 
         let sets: Vec<Numbers> = page.iter().map(|(number, _)| Numbers::from([*number])).collect();
         let groups = self.grouper.by_assets(&self.candidates, &sets);
-        (groups.into_iter().filter_map(|group| self.rows.row(group)).collect(), row_count)
+
+        // The name depends on all findings of the row, and not only on the one that represents it.
+        let rows = groups.into_iter().zip(&page).filter_map(|(group, (number, _))| {
+            let asset = under_open_name(self.rows.selector.cache, *number, self.selected());
+            Some(FindingRow { asset, ..self.rows.row(group)? })
+        });
+        (rows.collect(), row_count)
     }
 
     /// There are few teams, so their details are computed together with their ranks.

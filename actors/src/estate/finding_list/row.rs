@@ -5,6 +5,7 @@ use super::candidates::{Candidate, Selector};
 use super::counts::Tally;
 use super::details::Origin;
 use super::group::{Group, RowDates, Share};
+use super::open_name::under_open_name;
 use super::query::Grouping;
 use super::record::{Record, State};
 use crate::checks::decisions::ActiveDecision;
@@ -19,6 +20,7 @@ pub struct FindingRow {
     pub key: String,
     /// Its state and reason are those before decisions.
     pub record: Arc<Record>,
+    /// Its name is one under which the row is open, if there is any.
     pub asset: Arc<Asset>,
     /// Whether some files or packages of `asset` were not checked.
     pub has_gaps: bool,
@@ -97,7 +99,7 @@ impl<'a> RowBuilder<'a> {
                 Grouping::Finding => format!("{} {}", asset.id(), record.finding_key()),
             },
             record: Arc::clone(record),
-            asset: Arc::clone(asset),
+            asset: under_open_name(cache, number, [candidate]),
             has_gaps: self.with_gaps.contains(number),
             team: team.to_owned(),
             state: candidate.state,

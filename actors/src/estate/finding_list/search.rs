@@ -5,6 +5,7 @@ use super::cache::Cache;
 use super::candidates::{Candidate, Selector};
 use super::coverage::AssetCoverage;
 use super::filter::{AssetFilter, FindingFilter};
+use super::open_name::under_open_name;
 use super::query::FindingQuery;
 use super::record::{Record, State};
 use super::update::Updated;
@@ -96,6 +97,8 @@ impl Occurrence {
 #[derive(Debug)]
 pub struct VulnerableImages {
     pub matches: ImageMatches<Occurrence>,
+    /// The images of the page, each under a name for which one of the findings is open.
+    pub assets: HashMap<Digest, Arc<Asset>>,
     pub coverage: AssetCoverage,
     /// Without feed data, no image is checked.
     pub has_data: bool,
@@ -120,18 +123,20 @@ impl SearchResult {
         let query = FindingQuery { assets, findings: search.filter(), ..FindingQuery::default() };
         let selector = Selector::new(cache, &query, HashSet::new());
 
+        let mut candidates = selector.candidates();
+        candidates.retain(|it| it.is_selected && search.accepts(&it.entry.record));
+
         let mut findings = Vec::new();
         let mut affected = Numbers::new();
-        for candidate in selector.candidates() {
-            if candidate.is_selected && search.accepts(&candidate.entry.record) {
-                let numbers = candidate.assets();
-                affected |= &numbers;
-                findings.push((Occurrence::of(&candidate), numbers));
-            }
+        for candidate in &candidates {
+            let numbers = candidate.assets();
+            affected |= &numbers;
+            findings.push((Occurrence::of(candidate), numbers));
         }
         findings.sort_by(|(a, _), (b, _)| a.order().cmp(&b.order()));
 
-        let mut assets = cache.numbered(affected.iter());
+        let named = |number| (number, under_open_name(cache, number, &candidates));
+        let mut assets: Vec<_> = affected.iter().map(named).collect();
         assets.sort_by_cached_key(|(_, asset)| asset.digest);
 
         let unchecked = (&selector.scope & &table.sets.analyzed) - &table.checked;
@@ -176,8 +181,8 @@ impl Estate {
         off_thread(move || Ok(SearchResult::read(&cache, assets, &query))).await
     }
 
-    /// Waits longer than a list does. No background task matches older images, and the vulnerability
-    /// may be new in a feed update that is still being applied.
+    /// Waits longer than a list does. Older images are matched last, and the vulnerability may be
+    /// new in a feed update that is still being applied.
     async fn searchable(
         &self,
         account: &AccountName,
@@ -220,9 +225,10 @@ impl Estate {
                 images.push((image, occurrences));
             }
 
+            let assets = page().map(|(_, asset)| (asset.digest, Arc::clone(asset))).collect();
             let SearchResult { coverage, has_data, .. } = result;
             let matches = ImageMatches { images, is_more, indexed: coverage.images };
-            Ok(VulnerableImages { matches, coverage, has_data })
+            Ok(VulnerableImages { matches, assets, coverage, has_data })
         })
         .await
     }

@@ -118,7 +118,7 @@ pub(super) fn propose(selector: &Selector<'_>, scope: Scope, closes_findings: bo
     };
     let candidates = selector.candidates();
     let eligible = || candidates.iter().filter(is_eligible);
-    let mut places = Places::new(cache, query, scope);
+    let mut places = Places::new(cache, query, scope, eligible());
     let mut coverage = coverage(&mut places, eligible(), scope);
     if !closes_findings {
         add_unselected_packages(&cache.table, &mut coverage, eligible());

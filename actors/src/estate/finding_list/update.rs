@@ -1,5 +1,6 @@
 //! Brings an account's table up to date, before a query or in the background.
 
+use super::asset::Asset;
 use super::cache::Cache;
 use super::feed_update::FeedUpdate;
 use super::filter::AssetFilter;
@@ -9,6 +10,8 @@ use super::stored::{self, StoredTable};
 use crate::estate::{Estate, off_thread};
 use crate::limits::{FEED_UPDATE_WAIT, MATCHING_TURN};
 use crate::runtime::fault::Fault;
+use kedge_artifact::digest::Digest;
+use kedge_estate::Numbers;
 use kedge_feeds::dataset::Dataset;
 use kedge_model::tokens::AccountName;
 use kedge_state::account;
@@ -27,61 +30,101 @@ type Locked = OwnedMutexGuard<Cache>;
 pub(super) type Updated = (Locked, Option<Arc<Dataset>>);
 
 impl Estate {
-    /// Matches the current assets of all accounts, so that queries need not wait.
+    /// Matches the assets of all accounts, so that queries need not wait.
     pub(crate) async fn update_findings(&self) -> Result<(), Fault> {
         let accounts = self.indexer.shared.handle.read(account::list)?;
         self.caches.0.lock().retain(|name, _| accounts.iter().any(|it| it.name == *name));
 
         // An unreadable document in one account must not keep the others from being updated.
         let mut result = Ok(());
-        for account in accounts {
-            result = result.and(self.update_account(&account.name).await);
+        for account in &accounts {
+            if !self.indexer.is_rebuilding(Some(&account.name)) {
+                result = result.and(self.match_current(&account.name).await);
+            }
+        }
+        for account in &accounts {
+            result = result.and(self.match_indexed(&account.name).await);
         }
         result
     }
 
-    async fn update_account(&self, account: &AccountName) -> Result<(), Fault> {
-        if self.indexer.is_rebuilding(Some(account)) {
-            return self.match_indexed(account).await;
-        }
-
+    async fn match_current(&self, account: &AccountName) -> Result<(), Fault> {
         // Reading all labels takes long, and a restart meanwhile should find a stored table.
         for needs_details in [false, true] {
             let all = AssetFilter { needs_details, ..AssetFilter::default() };
-            let (mut cache, _) = self.completed(account, &all).await?;
-
-            let loader = self.loader(account);
-            let save = move || {
-                cache.table.compact();
-                stored::save_if_due(cache, &loader);
-                Ok(())
-            };
-            off_thread(save).await?;
+            let (cache, _) = self.completed(account, &all).await?;
+            self.save(account, cache).await?;
         }
         Ok(())
     }
 
-    /// Adds the findings of the images that are indexed so far. Queries can run meanwhile.
+    /// Adds the findings of all images that are indexed so far. These include the older images,
+    /// which a search by vulnerability covers.
     async fn match_indexed(&self, account: &AccountName) -> Result<(), Fault> {
-        let (cache, data) = self.updated(account, &AssetFilter::default(), Instant::now()).await?;
-        let Some(data) = data else { return Ok(()) };
+        let is_rebuilding = self.indexer.is_rebuilding(Some(account));
+        let cache = if is_rebuilding {
+            self.updated(account, &AssetFilter::default(), Instant::now()).await?.0
+        } else {
+            self.cache(account).await
+        };
+
         let indexer = Arc::clone(&self.indexer);
+        let select = move || {
+            let images = cache.next_from_index(&indexer.index, &cache.table.all());
+            Ok((cache, images))
+        };
+        let (cache, images) = off_thread(select).await?;
+
+        if self.match_from_index(cache, images).await? && !is_rebuilding {
+            self.save(account, self.cache(account).await).await?;
+        }
+        Ok(())
+    }
+
+    async fn save(&self, account: &AccountName, mut cache: Locked) -> Result<(), Fault> {
+        let loader = self.loader(account);
 
         off_thread(move || {
-            let lock = Arc::clone(OwnedMutexGuard::mutex(&cache));
-            let images = cache.index_candidates(&cache.table.all());
-            let assets = cache.numbered(cache.indexed(&indexer.index, &images).iter());
-            let inputs = Arc::clone(&cache.inputs);
-            drop(cache);
+            cache.table.compact();
+            stored::save_if_due(cache, &loader);
+            Ok(())
+        })
+        .await
+    }
 
-            let found = IndexMatcher::new(&indexer.index, &data, &inputs, &assets).match_all()?;
+    /// Unlocks the table, and adds the findings of `images`. If another caller is reading the index,
+    /// this only waits for it, because its images are often the same. Returns whether it matched.
+    async fn match_from_index(
+        &self,
+        cache: Locked,
+        images: Vec<(u32, Arc<Asset>)>,
+    ) -> Result<bool, Fault> {
+        let Some(data) = cache.table.data.clone().filter(|_| !images.is_empty()) else {
+            return Ok(false);
+        };
+        let lock = Arc::clone(OwnedMutexGuard::mutex(&cache));
+        let inputs = Arc::clone(&cache.inputs);
+        let turns = Arc::clone(&cache.index_turn);
+        let turn = Arc::clone(&turns).try_lock_owned();
+        drop(cache);
+
+        let Ok(turn) = turn else {
+            drop(turns.lock().await);
+            return Ok(false);
+        };
+
+        let indexer = Arc::clone(&self.indexer);
+        off_thread(move || {
+            let found = IndexMatcher::new(&indexer.index, &data, &inputs, &images).match_all()?;
 
             let mut cache = lock.blocking_lock();
             let has_same_data = cache.table.data.as_ref().is_some_and(|it| Arc::ptr_eq(it, &data));
             if has_same_data && cache.inputs.corrections == inputs.corrections {
                 cache.add_from_index(found);
             }
-            Ok(())
+
+            drop(turn);
+            Ok(true)
         })
         .await
     }
@@ -137,6 +180,7 @@ impl Estate {
     ) -> Result<Updated, Fault> {
         let loader = self.loader(account);
         let mut cache = self.cache(account).await;
+        let mut has_read_index = false;
         let mut has_matched = false;
 
         loop {
@@ -153,17 +197,17 @@ impl Estate {
                 }
             }
 
-            let own = (loader.clone(), filter.clone());
-            let fill = move || {
-                let (Loader { indexer, account, .. }, filter) = own;
-                let next = cache.fill(&indexer, &account, &filter)?;
-                let Cache { dates, table, .. } = &mut *cache;
-                dates.update(table, &indexer.shared, &account)?;
-                let unread = cache.next_details(&filter);
-                Ok((cache, next, unread))
+            // A steady stream of new images must not keep a query reading the index.
+            let work;
+            (cache, work) = next_work(cache, &loader, filter, !has_read_index).await?;
+            let (next, unread) = match work {
+                Work::FromIndex(images) => {
+                    has_read_index = self.match_from_index(cache, images).await?;
+                    cache = self.cache(account).await;
+                    continue;
+                }
+                Work::FromDocuments { sboms, details } => (sboms, details),
             };
-            let (next, unread);
-            (cache, next, unread) = off_thread(fill).await?;
 
             // Match at least one asset, so that a slow update cannot prevent all progress.
             let data = cache.table.data.clone();
@@ -191,6 +235,50 @@ impl Estate {
             }
         }
     }
+}
+
+/// The next step toward a table that covers the selected assets.
+enum Work {
+    FromIndex(Vec<(u32, Arc<Asset>)>),
+    /// The assets to match through their SBOMs, and the images whose labels to read.
+    FromDocuments {
+        sboms: Vec<(u32, Arc<Asset>)>,
+        details: Vec<Digest>,
+    },
+}
+
+async fn next_work(
+    mut cache: Locked,
+    loader: &Loader,
+    filter: &AssetFilter,
+    may_read_index: bool,
+) -> Result<(Locked, Work), Fault> {
+    let loader = loader.clone();
+    let filter = filter.clone();
+
+    off_thread(move || {
+        let Loader { indexer, account, .. } = &loader;
+        cache.table.read_unread_files(&indexer.index)?;
+
+        let has_data = cache.table.data.is_some();
+        let needed = if has_data { cache.needed(&filter) } else { Numbers::new() };
+
+        // During a rebuild, every query would find new images in the index and wait for them.
+        if may_read_index && !indexer.is_rebuilding(Some(account)) {
+            let images = cache.next_from_index(&indexer.index, &needed);
+            if !images.is_empty() {
+                return Ok((cache, Work::FromIndex(images)));
+            }
+        }
+
+        let Cache { dates, table, .. } = &mut *cache;
+        dates.update(table, &indexer.shared, account)?;
+
+        let sboms = cache.next_sboms(indexer, account, &needed);
+        let details = cache.next_details(&filter);
+        Ok((cache, Work::FromDocuments { sboms, details }))
+    })
+    .await
 }
 
 /// Applies everything that needs no matching, and starts a feed update if one is due.

@@ -96,6 +96,10 @@ pub struct VulnerableImage {
     /// Number of running containers, as reported by agents. Omitted if none is known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub running: Option<u64>,
+    /// False for an earlier or retired build that is not in use, which the list of findings omits by
+    /// default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub current: Option<bool>,
 }
 
 /// A package affected by the vulnerability.

@@ -9,6 +9,10 @@ use utoipa::ToSchema;
 
 pub use kedge_model::team::NO_TEAM;
 
+/// Ends the message of a 403 error if the caller has the missing permission only in teams.
+pub const LIMITED_TO_TEAMS: &str =
+    "your role is limited to teams, and this operation requires a role in the whole account";
+
 operations! {
     ApiFamily::Kedge;
 

@@ -77,6 +77,11 @@ async fn preview_exception(
     let (sources, unchecked_sources) =
         estate.covered_sources(account, &subject, assets.clone()).await?;
     let found = search::with_tags(cx, images.matches).await?;
+    let rows = found.images.iter().map(|row| {
+        let digest = &row.0.image.digest;
+        vulnerable_image(row, &images.assets[digest], assets.containers.contains_key(digest))
+    });
+    let rows = rows.collect();
 
     let mut warnings = Vec::new();
     for (kind, count) in [("images", unchecked_images), ("sources and SBOMs", unchecked_sources)] {
@@ -92,7 +97,7 @@ async fn preview_exception(
     Ok(api::ExceptionPreview {
         sources,
         warnings,
-        images: found.images.iter().map(vulnerable_image).collect(),
+        images: rows,
         has_more: found.has_more,
         looked_at: to_search_coverage(found.indexed),
     })

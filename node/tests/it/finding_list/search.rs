@@ -1,6 +1,6 @@
 //! The search by vulnerability and the preview of an exception agree with the findings list.
 
-use super::fixture::{Fixture, column, get, post, python_image, text};
+use super::fixture::{Fixture, column, get, post, put, python_image, text};
 use super::triage::accept;
 use super::{DJANGO, REQUESTS};
 use kedge_model::tokens::{AccountName, Caller};
@@ -47,6 +47,12 @@ impl Fixture {
         let command = super::rebuild::import_unreadable(&image, 0);
         system.handle().propose(Caller::Node(system.node()), command).await.unwrap();
     }
+}
+
+/// Returns the name under which `kedgectl vuln images` shows the first image.
+fn first_name(page: &Value) -> String {
+    let image = &page["images"][0]["image"];
+    text(image.get("kedge_name").unwrap_or(&image["tag_history"][0]["full_tag"]))
 }
 
 fn digests(page: &Value) -> Vec<String> {
@@ -157,4 +163,105 @@ async fn a_preview_has_only_the_package_version_of_the_exception() {
 
     let subject = json!({"vulnerability": DJANGO_CVE, "package": "pkg:pypi/django@3.2.4"});
     assert_eq!(digests(&fixture.preview_exception(subject).await), [image]);
+}
+
+#[tokio::test]
+async fn an_open_finding_is_listed_under_a_name_without_a_waiver() {
+    let fixture = Fixture::start().await;
+    let host = fixture.registry.host();
+    let image = python_image(&[DJANGO, REQUESTS]);
+    for repository in ["sandbox/web", "staging/web", "prod/web"] {
+        fixture.add_image(repository, &image).await;
+    }
+    let expect_name = async |repository: &str| {
+        let name = format!("{host}/{repository}:1");
+        for group in ["finding", "asset", "vulnerability"] {
+            let page = fixture.list(&format!("vulnerability={DJANGO_CVE}&group={group}")).await;
+            assert_eq!(column(&page, "/asset/name"), [&*name], "{group}");
+        }
+        assert_eq!(first_name(&fixture.search_images(DJANGO_CVE, "").await), name);
+    };
+    expect_name("sandbox/web").await;
+
+    let subject = json!({"vulnerability": DJANGO_CVE, "repository": format!("{host}/sandbox/web")});
+    let exception = json!({"subject": subject, "reason": "isolated"});
+    post(&fixture.node.admin, "/kedge/v1/exceptions", &exception).await;
+    expect_name("staging/web").await;
+
+    fixture.decide(&accept("package=django&repository=staging/web", "repository")).await;
+    expect_name("prod/web").await;
+
+    // The other findings are still open under the usual name.
+    let all = fixture.list("group=asset").await;
+    assert_eq!(column(&all, "/asset/name"), [format!("{host}/sandbox/web:1")]);
+}
+
+#[tokio::test]
+async fn a_decision_on_a_row_covers_the_repository_that_the_row_names() {
+    let fixture = Fixture::start().await;
+    let host = fixture.registry.host();
+    let image = python_image(&[DJANGO]);
+    let digest = fixture.add_image("staging/web", &image).await;
+    fixture.add_image("prod/web", &image).await;
+    fixture.decide(&accept("repository=staging/web", "repository")).await;
+
+    let covered = async |selection: Value| {
+        let request = json!({"selection": selection, "action": "accept", "scope": "repository"});
+        let preview = post(&fixture.node.admin, "/kedge/v1/decisions/preview", &request).await;
+        preview["repositories"].clone()
+    };
+    for filter in ["group=finding", "group=asset"] {
+        let rows = column(&fixture.list(filter).await, "/key");
+        let repositories = covered(json!({"filter": filter, "rows": rows})).await;
+        assert_eq!(repositories, json!([format!("{host}/prod/web")]), "{filter}");
+    }
+
+    // Repeating a command must not extend its decision to another repository.
+    let by_digest = covered(json!({"filter": format!("asset={digest}")})).await;
+    assert_eq!(by_digest, json!([format!("{host}/staging/web")]));
+}
+
+#[tokio::test]
+async fn an_earlier_build_is_current_and_has_a_verdict_only_while_it_is_in_use() {
+    let fixture = Fixture::start().await;
+    let admin = &fixture.node.admin;
+    let pinned = fixture.add_image("shop/web", &python_image(&[DJANGO])).await;
+    put(admin, &format!("/kedge/v1/images/{pinned}/pin"), &json!({"reason": "rollback"})).await;
+    let replaced = fixture.add_image("shop/web", &python_image(&[DJANGO, REQUESTS])).await;
+    fixture.add_image("shop/web", &python_image(&[REQUESTS])).await;
+
+    let path = format!("/kedge/v1/findings?vulnerability={DJANGO_CVE}&group=asset");
+    let listed =
+        fixture.settle(&path, |page| page["rows"][0]["asset"]["verdict"].is_string()).await;
+    assert_eq!(column(&listed, "/asset/id"), [&*pinned]);
+
+    let found = fixture.search_images(DJANGO_CVE, "").await;
+    let previewed = fixture.preview_exception(json!({"vulnerability": DJANGO_CVE})).await;
+    let row = |page: &Value, digest: &String| {
+        page["images"][digests(page).iter().position(|own| own == digest).unwrap()].clone()
+    };
+    for page in [&found, &previewed] {
+        assert_eq!(row(page, &pinned)["current"], true);
+        assert_eq!(row(page, &replaced)["current"], false);
+    }
+    assert_eq!(row(&found, &pinned)["verdict"], listed["rows"][0]["asset"]["verdict"]);
+    assert_eq!(row(&found, &replaced)["verdict"], Value::Null);
+}
+
+#[tokio::test]
+async fn the_refusal_of_a_team_role_gives_the_reason() {
+    let fixture = Fixture::start().await;
+    fixture.set_rules(json!([{"team": "shop", "repository": "shop/*"}])).await;
+    let developer = fixture.add_account("dev").await.sending("x-anchore-account", "admin");
+    let path = format!("/kedge/v1/query/images/by-vulnerability?vulnerability_id={DJANGO_CVE}");
+
+    let without_role = developer.get(&path).await;
+    assert_eq!(without_role.status, 403);
+    assert!(!without_role.text.contains("limited to teams"), "{}", without_role.text);
+
+    let member = json!({"username": "dev-owner", "role": "read-only"});
+    post(&fixture.node.admin, "/kedge/v1/teams/shop/members", &member).await;
+    let in_team = developer.get(&path).await;
+    assert_eq!(in_team.status, 403);
+    assert!(in_team.text.contains("target=*; your role is limited to teams"), "{}", in_team.text);
 }

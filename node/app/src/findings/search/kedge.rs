@@ -14,8 +14,9 @@ use crate::handler::{Handlers, Serialized, large};
 use crate::identity::Identity;
 use crate::runtime::inventory::running::{require_placement, running_counts};
 use crate::system::status::stale_results_warning;
+use kedge_actors::checks::names::repository_part;
 use kedge_actors::estate::Window;
-use kedge_actors::estate::finding_list::{Occurrence, VulnerabilityQuery, VulnerableImages};
+use kedge_actors::estate::finding_list::{Asset, Occurrence, VulnerabilityQuery, VulnerableImages};
 use kedge_actors::feeds::search::{Record, Search};
 use kedge_api::anchore::search::SEARCH_PAGE_MAX;
 use kedge_api::kedge::findings::convert::{epss, fix_word, kev, not_checked, severities};
@@ -25,6 +26,8 @@ use kedge_artifact::advisory::{Affected, Verdict, VulnerabilityStatus};
 use kedge_artifact::package::PackageKind;
 use kedge_artifact::purl;
 use kedge_artifact::time::Timestamp;
+use kedge_model::evaluation::Action;
+use kedge_policy::Outcome;
 
 pub(crate) fn handlers() -> Handlers<Operations> {
     Handlers::new().add(query_images_by_vulnerability).add(search_vulnerabilities)
@@ -72,17 +75,15 @@ async fn query_images_by_vulnerability(
     let search_window = if filters_images { Window { skip: 0, limit: usize::MAX } } else { window };
     let result = estate.with_vulnerability(&caller.account, query, search_window).await?;
     let warnings = warnings(cx, &result);
-    let mut found = result.matches;
+    let VulnerableImages { matches: mut found, assets, .. } = result;
 
-    let digests = found.images.iter().map(|(image, _)| image.digest).collect();
-    let verdicts = estate.verdicts(&caller.account, digests).await?;
     if running_only {
         require_placement(cx, &caller.account).await?;
     }
     let containers = running_counts(cx, caller).await?;
     if filters_images {
         found.images.retain(|(image, _)| {
-            verdict_filter.is_none_or(|it| verdicts.get(&image.digest) == Some(&it))
+            verdict_filter.is_none_or(|it| listed_action(&assets[&image.digest]) == Some(it))
                 && (!running_only || containers.contains_key(&image.digest))
         });
         found.images.drain(..window.skip.min(found.images.len()));
@@ -91,11 +92,12 @@ async fn query_images_by_vulnerability(
     }
     let found = search::with_tags(cx, found).await?;
     let to_api = |row: &(ImageView, Vec<Occurrence>)| {
-        let digest = &row.0.image.digest;
+        let asset = &assets[&row.0.image.digest];
+        let running = containers.get(&asset.digest).copied();
         api::VulnerableImage {
-            verdict: verdicts.get(digest).copied().map(verdict),
-            running: containers.get(digest).copied(),
-            ..vulnerable_image(row)
+            verdict: listed_action(asset).map(verdict),
+            running,
+            ..vulnerable_image(row, asset, running.is_some())
         }
     };
     Ok(api::PaginatedVulnerableImageList {
@@ -131,8 +133,18 @@ fn warnings(cx: &Context, result: &VulnerableImages) -> Vec<String> {
     warnings
 }
 
+/// Returns `None` if the verdict is incomplete, or if the image is neither tagged nor in use, so that
+/// its verdict no longer follows the policy.
+fn listed_action(asset: &Asset) -> Option<Action> {
+    let is_evaluated = asset.is_in_use || !asset.tags().is_empty();
+    let stored = asset.verdict().filter(|_| is_evaluated)?;
+    (stored.outcome(false) != Outcome::Incomplete).then_some(stored.action)
+}
+
 pub(crate) fn vulnerable_image(
     (row, findings): &(ImageView, Vec<Occurrence>),
+    asset: &Asset,
+    is_running: bool,
 ) -> api::VulnerableImage {
     let package = |Occurrence { record, suppression }: &Occurrence| api::VulnerablePackage {
         vulnerability_id: record.advisory.clone(),
@@ -146,11 +158,21 @@ pub(crate) fn vulnerable_image(
         suppression_reason: suppression.as_ref().map(|(_, reason)| reason.clone()),
     };
     let affected_packages = findings.iter().map(package).collect();
+
+    // Waivers apply by repository, and the asset is named after one in which a finding is open.
+    let mut image = to_image_reference(row);
+    let first = image.tag_history.first().map(|tag| tag.full_tag.as_str());
+    let displayed = image.kedge_name.as_deref().or(first);
+    if displayed.is_some_and(|name| repository_part(name) != asset.repository()) {
+        image.kedge_name = (first != Some(asset.name())).then(|| asset.name().to_owned());
+    }
+
     api::VulnerableImage {
-        image: to_image_reference(row),
+        image,
         affected_packages,
         verdict: None,
         running: None,
+        current: Some(asset.is_current() || is_running),
     }
 }
 
