@@ -154,6 +154,9 @@ pub const ANNOUNCED_AT_A_TIME: usize = 16;
 pub const SUCCESSOR_WAIT_MS: i64 = 3_600_000;
 /// Superseded builds that are followed to find the newest one. CI rarely gets this far ahead of verdicts.
 pub const SUCCESSORS_FOLLOWED_MAX: usize = 64;
+/// The nice value of threads that evaluate in the background. On a busy processor, they get a tenth of the
+/// time of a request, so they still finish.
+pub const BACKGROUND_NICE: i32 = 10;
 /// Assets re-evaluated before it is the next account's turn.
 pub const REEVALUATED_AT_A_TIME: usize = 2_000;
 /// With fewer outdated assets, the leader is done before the other nodes could help.
@@ -496,8 +499,10 @@ pub const BASE_ROWS_MAX: usize = 20;
 pub const NEWER_BASES_MAX: usize = 8;
 /// Bytes of a label's key and value that filters and team rules can use. Longer ones are prose.
 pub const LABEL_BYTES_MAX: usize = 256;
-/// Repositories whose first-seen times are read or compared while queries wait.
+/// Repositories whose first-seen times are in memory together.
 pub const REPOSITORIES_AT_A_TIME: usize = 1_000;
+/// Repositories whose first-seen times a background task reads or compares while queries wait: about 50 ms.
+pub const REPOSITORIES_PER_TURN: usize = 64;
 /// Changed first-seen times that are announced together and then recorded.
 pub const SIGHTING_CHANGES_AT_A_TIME: usize = 200_000;
 /// First-seen times per repository. Further findings count as new.

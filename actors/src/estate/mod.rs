@@ -155,6 +155,12 @@ impl Estate {
         Ok(count)
     }
 
+    /// Returns the number of analyzed images that this node knows in an account.
+    #[must_use]
+    pub fn image_count(&self, account: &AccountName) -> u64 {
+        self.indexer.indexed(account).images
+    }
+
     /// Waits briefly for an account's newest images to be indexed, and returns the index coverage.
     async fn ready(&self, account: &AccountName) -> Result<IndexCoverage, Fault> {
         self.indexer.prepare_query(Some(account)).await?;

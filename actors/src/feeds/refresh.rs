@@ -131,7 +131,12 @@ impl Run {
             async move { this.refresh_image(&key).await }.boxed()
         };
         let futures: Vec<_> = keys.iter().map(refresh).collect();
-        let results = pinned::run(futures.into_iter(), self.services.processors, keys.len());
+        let results = pinned::run(
+            futures.into_iter(),
+            self.services.processors,
+            keys.len(),
+            pinned::Priority::Background,
+        );
 
         let results: Vec<Option<ChangedImage>> = results.try_collect().await?;
         let mut changed: Vec<ChangedImage> = results.into_iter().flatten().collect();

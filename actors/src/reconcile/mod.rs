@@ -209,7 +209,8 @@ async fn evaluate_all(
 
     let own = Arc::clone(&turn);
     let futures = outdated.into_iter().map_while(move |asset| Arc::clone(&own).start(asset));
-    let results = pinned::run(futures, thread_count, REFRESHED_AT_A_TIME);
+    let results =
+        pinned::run(futures, thread_count, REFRESHED_AT_A_TIME, pinned::Priority::Background);
     let mut batches = pin!(results.chunks(REFRESHED_AT_A_TIME));
 
     let current = &turn.current;

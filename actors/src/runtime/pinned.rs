@@ -3,6 +3,7 @@
 //! An evaluation has half a dozen blocking steps. If each runs on another thread of the pool, its data
 //! is never in the processor's cache, and is freed by another thread than the one that allocated it.
 
+use crate::limits::BACKGROUND_NICE;
 use futures::future::BoxFuture;
 use futures::{Stream, StreamExt, stream};
 use parking_lot::Mutex;
@@ -36,6 +37,14 @@ impl Drop for PinGuard {
     }
 }
 
+/// Whether the threads compete with requests for the processors.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Priority {
+    /// For work that requests wait for.
+    Normal,
+    Background,
+}
+
 /// Starts the futures in order, and returns their results as they finish. The threads pause while
 /// `buffered_max` results are unread, and stop when the stream is dropped. A panic is passed on
 /// after the last result.
@@ -43,6 +52,7 @@ pub(crate) fn run<R: Send + 'static>(
     futures: impl Iterator<Item = BoxFuture<'static, R>> + Send + 'static,
     thread_count: usize,
     buffered_max: usize,
+    priority: Priority,
 ) -> impl Stream<Item = R> + Send {
     let queue = Arc::new(Mutex::new(futures));
     let (sender, mut receiver) = mpsc::channel(buffered_max);
@@ -50,7 +60,11 @@ pub(crate) fn run<R: Send + 'static>(
     let start = |_| {
         let queue = Arc::clone(&queue);
         let sender = sender.clone();
-        kedge_task::spawn_blocking(move || run_queue(|| queue.lock().next(), &sender))
+        let work = move || run_queue(|| queue.lock().next(), &sender);
+        kedge_task::spawn_blocking(move || match priority {
+            Priority::Normal => work(),
+            Priority::Background => in_background(&work),
+        })
     };
     let threads: Vec<_> = (0..thread_count).map(start).collect();
 
@@ -61,6 +75,39 @@ pub(crate) fn run<R: Send + 'static>(
         }
     });
     stream::poll_fn(move |context| receiver.poll_recv(context)).chain(panics)
+}
+
+/// Runs `work` on a new thread with a low priority, and waits for it. A thread of the pool could not
+/// raise its priority again.
+fn in_background(work: &(dyn Fn() + Sync)) {
+    let runtime = Handle::current();
+    let lowered = || {
+        lower_priority();
+
+        let _runtime = runtime.enter();
+        work();
+    };
+
+    std::thread::scope(|scope| {
+        let builder = std::thread::Builder::new().name("kedge-background".to_owned());
+        match builder.spawn_scoped(scope, lowered) {
+            Ok(thread) => thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)),
+            Err(_) => work(),
+        }
+    });
+}
+
+/// Only Linux has a nice value for each thread. Elsewhere, the call would affect the whole node.
+fn lower_priority() {
+    if !cfg!(target_os = "linux") {
+        return;
+    }
+
+    let lowered = rustix::process::getpriority_process(None)
+        .and_then(|nice| rustix::process::setpriority_process(None, nice + BACKGROUND_NICE));
+    if let Err(error) = lowered {
+        tracing::debug!(%error, "failed to lower the priority of a thread");
+    }
 }
 
 fn run_queue<R>(next: impl Fn() -> Option<BoxFuture<'static, R>>, results: &mpsc::Sender<R>) {
@@ -97,8 +144,21 @@ mod tests {
             async move { blocking(move || Ok(thread())).await.unwrap() == thread() }.boxed()
         };
 
-        let results: Vec<bool> = run((0..20).map(compare), 2, 1).collect().await;
+        let results: Vec<bool> = run((0..20).map(compare), 2, 1, Priority::Normal).collect().await;
         assert_eq!(results, [true; 20]);
+    }
+
+    #[cfg(target_os = "linux")]
+    #[tokio::test]
+    async fn only_background_work_has_a_lower_priority() {
+        let nice = || rustix::process::getpriority_process(None).unwrap();
+        let nice_of = async |priority| {
+            let read = async move { nice() }.boxed();
+            run([read].into_iter(), 1, 1, priority).collect::<Vec<_>>().await
+        };
+
+        assert_eq!(nice_of(Priority::Background).await, [(nice() + BACKGROUND_NICE).min(19)]);
+        assert_eq!(nice_of(Priority::Normal).await, [nice()]);
     }
 
     #[tokio::test]
@@ -111,7 +171,7 @@ mod tests {
             std::future::pending::<()>().await;
         };
 
-        let results = run([wait.boxed()].into_iter(), 1, 1);
+        let results = run([wait.boxed()].into_iter(), 1, 1, Priority::Background);
         has_started.await.unwrap();
         drop(results);
         assert!(is_dropped.await.is_err());
@@ -120,7 +180,7 @@ mod tests {
     #[tokio::test]
     async fn a_panic_reaches_the_reader() {
         let fail: BoxFuture<'_, ()> = async { panic!("on purpose") }.boxed();
-        let read = run([fail].into_iter(), 1, 1).collect::<Vec<_>>();
+        let read = run([fail].into_iter(), 1, 1, Priority::Background).collect::<Vec<_>>();
 
         let panic = AssertUnwindSafe(read).catch_unwind().await.unwrap_err();
         assert_eq!(panic.downcast_ref(), Some(&"on purpose"));

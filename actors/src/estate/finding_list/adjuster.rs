@@ -23,7 +23,7 @@ const ANY_ASSET: &str = "asset";
 /// The assets in which a match has the same state.
 pub(super) struct Part {
     pub(super) adjustment: Adjustment,
-    /// See [`super::table::Entry::open_under`].
+    /// See [`super::entry::Entry::open_under`].
     pub(super) open_under: Option<NameBits>,
     pub(super) assets: Numbers,
 }

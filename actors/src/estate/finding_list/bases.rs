@@ -8,8 +8,9 @@ use super::cache::Cache;
 use super::candidates::{Candidate, Selector};
 use super::counts::Tally;
 use super::coverage::END_OF_LIFE;
+use super::entry::Entry;
 use super::record::State;
-use super::table::{Entry, Table};
+use super::table::Table;
 use crate::limits::{BASE_ROWS_MAX, NEWER_BASES_MAX};
 use kedge_artifact::advisory::SeverityRank;
 use kedge_estate::Numbers;
@@ -54,7 +55,7 @@ fn risk(findings: &[(&Candidate<'_>, u64)]) -> u64 {
 
 fn tally(findings: &[(&Candidate<'_>, u64)]) -> Tally {
     let mut tally = Tally::default();
-    findings.iter().for_each(|(it, count)| tally.add(&it.entry.record, it.state, *count, true));
+    findings.iter().for_each(|(it, count)| tally.add(&it.entry.rating, it.state, *count, true));
     tally
 }
 

@@ -102,7 +102,7 @@ pub(super) struct SharedAsset {
 /// By asset number.
 pub(super) type SharedAssets = HashMap<u32, SharedAsset>;
 
-/// A finding of individual assets. The last value is [`super::table::Entry::open_under`].
+/// A finding of individual assets. The last value is [`super::entry::Entry::open_under`].
 pub(super) type IndividualFinding = (Arc<Match>, Adjustment, Option<NameBits>);
 
 /// All sets contain asset numbers.

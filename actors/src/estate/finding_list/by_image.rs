@@ -7,6 +7,7 @@ use super::coverage::{END_OF_LIFE, can_hide, gaps, package_gap, package_gaps};
 use super::evidence::unread::UnreadFiles;
 use super::filter::{AssetFilter, FindingFilter};
 use super::query::{FindingQuery, Grouping};
+use super::rating::Rating;
 use super::record::{Record, State, stated};
 use super::row::FindingRow;
 use crate::estate::{Estate, off_thread};
@@ -70,25 +71,27 @@ impl Hit {
 
     /// Returns `None` if the record is a suppressed match or does not pass the filter.
     fn select(record: &Record, filter: &FindingFilter) -> Option<Arc<Self>> {
-        (record.state != State::Suppressed && filter.matches(record)).then(|| {
-            Arc::new(Self {
-                vulnerability: record.advisory.clone(),
-                package: record.package.clone(),
-                version: record.version.clone(),
-                kind: record.kind,
-                severity: record.severity,
-                cves: record.cves.clone(),
-                fix: record.fix,
-                fixed_in: record.fixed_versions.join(", "),
-                is_exploited: record.is_exploited,
-                epss: record.epss,
-                risk: record.risk,
-                published: record.published,
-                scope: record.scope.clone(),
-                aliases: record.identity().aliases.to_vec(),
-                source: record.identity().source.to_owned(),
-            })
-        })
+        (record.state != State::Suppressed && filter.matches(&Rating::of(record), record)).then(
+            || {
+                Arc::new(Self {
+                    vulnerability: record.advisory.clone(),
+                    package: record.package.clone(),
+                    version: record.version.clone(),
+                    kind: record.kind,
+                    severity: record.severity,
+                    cves: record.cves.clone(),
+                    fix: record.fix,
+                    fixed_in: record.fixed_versions.join(", "),
+                    is_exploited: record.is_exploited,
+                    epss: record.epss,
+                    risk: record.risk,
+                    published: record.published,
+                    scope: record.scope.clone(),
+                    aliases: record.identity().aliases.to_vec(),
+                    source: record.identity().source.to_owned(),
+                })
+            },
+        )
     }
 }
 

@@ -4,10 +4,10 @@ use super::bases;
 use super::cache::Cache;
 use super::dates::FirstSeen;
 use super::details::{Origin, Origins};
+use super::entry::Entry;
 use super::evidence::FixEvidence;
 use super::query::{FindingQuery, Grouping};
 use super::record::State;
-use super::table::Entry;
 use crate::checks::decisions::ActiveDecision;
 use kedge_artifact::time::DAY_MS;
 use kedge_estate::Numbers;
@@ -78,6 +78,14 @@ impl Candidate<'_> {
     }
 }
 
+/// Which of the assets with findings a scope has. An entry knows its count for the first two.
+#[derive(Clone, Copy)]
+enum Extent {
+    All,
+    Current,
+    Other,
+}
+
 /// A query, with the assets that its conditions select.
 pub(super) struct Selector<'a> {
     pub(super) cache: &'a Cache,
@@ -87,8 +95,7 @@ pub(super) struct Selector<'a> {
     padded_scope: Numbers,
     /// By asset number.
     is_in_scope: Vec<bool>,
-    /// Whether the scope includes every asset that has findings.
-    has_all_assets: bool,
+    extent: Extent,
     pub(super) origins: Origins<'a>,
     /// The query's text in lowercase, and the assets in `scope` whose name contains it.
     text: Option<(String, Numbers)>,
@@ -131,7 +138,6 @@ impl<'a> Selector<'a> {
         });
         let is_fixed = query.findings.selects(State::Fixed);
         let evidence = is_fixed.then(|| FixEvidence::new(table, &query.assets.current(table)));
-        let origins = Origins::new(table, &cache.details);
         let [base, compared] =
             [query.assets.base, query.assets.absent_from].map(|it| table.number(&it?));
         let excluded = compared.map(|image| bases::keys(table, image)).unwrap_or_default();
@@ -142,8 +148,8 @@ impl<'a> Selector<'a> {
             scope: Numbers::new(),
             padded_scope: Numbers::new(),
             is_in_scope: Vec::new(),
-            has_all_assets: false,
-            origins,
+            extent: Extent::Other,
+            origins: Origins::new(table, &cache.details),
             text,
             titled,
             findings,
@@ -156,20 +162,36 @@ impl<'a> Selector<'a> {
 
     pub(super) fn with_scope(self, scope: Numbers) -> Self {
         let table = &self.cache.table;
-        let has_all_assets = table.checked.is_subset(&scope);
+        let extent = if table.checked.is_subset(&scope) {
+            Extent::All
+        } else if (&scope ^ &table.counted).is_disjoint(&table.checked) {
+            Extent::Current
+        } else {
+            Extent::Other
+        };
+
         let is_in_scope = table.mask(&scope);
-        Self { padded_scope: table.padded(&scope), is_in_scope, has_all_assets, scope, ..self }
+        Self { padded_scope: table.padded(&scope), is_in_scope, extent, scope, ..self }
     }
 
     pub(super) fn candidates(&self) -> Vec<Candidate<'_>> {
         let filter = &self.query.findings;
-        let mut candidates = Vec::with_capacity(self.cache.table.entries.len());
-        for entry in self.cache.table.entries.iter().filter(|entry| filter.matches(&entry.record)) {
-            let Some(mut open) = self.within(entry).filter(|_| !entry.copies.is_empty()) else {
+        let Cache { table, overlay, .. } = self.cache;
+
+        let mut candidates = Vec::with_capacity(table.entries.len());
+        for (position, entry) in table.entries.iter().enumerate() {
+            if entry.count == 0 || !filter.matches(&entry.rating, &entry.record) {
                 continue;
-            };
-            let state = if self.evidence.is_some() { State::Fixed } else { entry.record.state };
-            for (decision, assets) in self.cache.overlay.about(entry) {
+            }
+            let Some(mut open) = self.within(entry) else { continue };
+
+            let state = if self.evidence.is_some() { State::Fixed } else { entry.rating.state };
+            if !overlay.may_be_about(table, position) {
+                candidates.extend(self.candidate(entry, open, state, None));
+                continue;
+            }
+
+            for (decision, assets) in overlay.about(entry) {
                 let decided = match decision.row.action {
                     _ if state != State::Open => break,
                     Action::Accept => State::Accepted,
@@ -254,8 +276,8 @@ impl<'a> Selector<'a> {
 
     /// Returns the time that an open finding may take to fix.
     pub(super) fn target_ms(&self, entry: &Entry, state: State) -> Option<i64> {
-        let record = &entry.record;
-        let days = self.cache.targets.days(record.ranked_severity(), record.is_attacked());
+        let rating = &entry.rating;
+        let days = self.cache.targets.days(rating.ranked_severity, rating.is_attacked);
         days.filter(|_| state == State::Open).map(|days| i64::from(days) * DAY_MS)
     }
 
@@ -284,9 +306,15 @@ impl<'a> Selector<'a> {
             return None;
         }
 
-        let total: u64 = entry.copies.iter().map(Numbers::len).sum();
+        let total = entry.count;
         let is_scope = std::ptr::eq(&*within, &self.padded_scope);
-        let count = if is_scope && self.has_all_assets { total } else { entry.count_in(&within) };
+        let count = match self.extent {
+            Extent::All if is_scope => total,
+            Extent::Current if is_scope => entry.current_count,
+            Extent::All | Extent::Current | Extent::Other => entry.count_in(&within),
+        };
+        debug_assert_eq!(count, entry.count_in(&within));
+
         (count > 0).then_some(Candidate {
             entry,
             within,
@@ -309,6 +337,14 @@ impl<'a> Selector<'a> {
 
 /// Narrows `within` to the assets in which the entry was first seen during a period.
 fn seen<'a>(entry: &Entry, within: Cow<'a, Numbers>, period: Range<FirstSeen>) -> Cow<'a, Numbers> {
+    let (earliest, latest) = entry.dates.bounds();
+    if period.contains(&earliest) && period.contains(&latest) {
+        return within;
+    }
+    if latest < period.start || period.end <= earliest {
+        return Cow::Owned(Numbers::new());
+    }
+
     let all = entry.dates.all();
     let count = all.iter().filter(|(_, first_seen)| period.contains(first_seen)).count();
     if count == all.len() {

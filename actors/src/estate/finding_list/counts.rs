@@ -1,6 +1,7 @@
 //! Finding counts by severity and by state.
 
-use super::record::{Record, State};
+use super::rating::Rating;
+use super::record::State;
 use kedge_artifact::advisory::SeverityRank;
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -17,13 +18,14 @@ pub struct Tally {
 
 impl Tally {
     /// Adds findings. Those in a state that the query did not select count only by state.
-    pub(super) fn add(&mut self, record: &Record, state: State, count: u64, is_selected: bool) {
+    #[inline]
+    pub(super) fn add(&mut self, rating: &Rating, state: State, count: u64, is_selected: bool) {
         self.by_state[state as usize] += count;
         if is_selected {
-            self.by_severity[record.severity as usize] += count;
-            self.removable_risk += count * record.removable_risk();
-            self.fixable += count * u64::from(record.is_fixable());
-            self.exploited += count * u64::from(record.is_exploited);
+            self.by_severity[rating.severity as usize] += count;
+            self.removable_risk += count * rating.removable_risk;
+            self.fixable += count * u64::from(rating.is_fixable);
+            self.exploited += count * u64::from(rating.is_exploited);
         }
     }
 

@@ -3,7 +3,7 @@
 use super::asset::Asset;
 use super::record::{Record, State};
 use super::table::{FEW_ASSETS, Table};
-use crate::limits::{NEW_REPOSITORY_MS, REPOSITORIES_AT_A_TIME};
+use crate::limits::{NEW_REPOSITORY_MS, REPOSITORIES_AT_A_TIME, REPOSITORIES_PER_TURN};
 use crate::runtime::shared::Shared;
 use kedge_artifact::time::Timestamp;
 use kedge_estate::Numbers;
@@ -69,27 +69,36 @@ impl FirstSeen {
 /// The first-seen times of one record, sorted by asset. When a query runs, they are exactly those of
 /// the assets that have the record.
 #[derive(Debug, Default)]
-pub(super) struct Dates(Vec<(u32, FirstSeen)>);
+pub(super) struct Dates {
+    times: Vec<(u32, FirstSeen)>,
+    /// The earliest and the latest time that was ever set.
+    bounds: Option<(FirstSeen, FirstSeen)>,
+}
 
 impl Dates {
     pub(super) fn all(&self) -> &[(u32, FirstSeen)] {
-        &self.0
+        &self.times
+    }
+
+    /// Returns two times between which all others lie.
+    pub(super) fn bounds(&self) -> (FirstSeen, FirstSeen) {
+        self.bounds.unwrap_or((FirstSeen::EARLIEST, FirstSeen::LATEST))
     }
 
     pub(super) fn remove(&mut self, assets: &Numbers) {
         if assets.len() > FEW_ASSETS {
-            return self.0.retain(|(asset, _)| !assets.contains(*asset));
+            return self.times.retain(|(asset, _)| !assets.contains(*asset));
         }
         for asset in assets {
-            if let Ok(position) = self.0.binary_search_by_key(&asset, |(own, _)| *own) {
-                self.0.remove(position);
+            if let Ok(position) = self.times.binary_search_by_key(&asset, |(own, _)| *own) {
+                self.times.remove(position);
             }
         }
     }
 
     /// Returns the time in each of the assets.
     pub(super) fn of<'a>(&'a self, assets: &'a Numbers) -> impl Iterator<Item = (u32, FirstSeen)> {
-        let mut rest = self.0.as_slice();
+        let mut rest = self.times.as_slice();
         assets.iter().filter_map(move |asset| {
             // The asset is usually among the next few items.
             let near = rest.iter().take(NEAR).position(|(own, _)| *own >= asset);
@@ -102,22 +111,25 @@ impl Dates {
 
     /// `dates` is sorted by asset.
     fn set(&mut self, dates: impl Iterator<Item = (u32, FirstSeen)>) {
-        let sorted = self.0.len();
+        let sorted = self.times.len();
         let mut next = 0;
         for (asset, date) in dates {
-            if self.0[..sorted].get(next).is_none_or(|(own, _)| *own != asset) {
-                next += self.0[next..sorted].partition_point(|(own, _)| *own < asset);
+            let (earliest, latest) = self.bounds.unwrap_or((date, date));
+            self.bounds = Some((earliest.min(date), latest.max(date)));
+
+            if self.times[..sorted].get(next).is_none_or(|(own, _)| *own != asset) {
+                next += self.times[next..sorted].partition_point(|(own, _)| *own < asset);
             }
 
-            if self.0[..sorted].get(next).is_some_and(|(own, _)| *own == asset) {
-                self.0[next].1 = date;
+            if self.times[..sorted].get(next).is_some_and(|(own, _)| *own == asset) {
+                self.times[next].1 = date;
                 next += 1;
             } else {
-                self.0.push((asset, date));
+                self.times.push((asset, date));
             }
         }
-        if !self.0[sorted.saturating_sub(1)..].is_sorted() {
-            self.0.sort();
+        if !self.times[sorted.saturating_sub(1)..].is_sorted() {
+            self.times.sort();
         }
     }
 }
@@ -126,6 +138,8 @@ impl Dates {
 #[derive(Default)]
 pub(super) struct DateReader {
     revision: u64,
+    /// The dated assets whose sightings have changed since.
+    outdated: Numbers,
     /// Tracked repositories that had no assets when they were read.
     pub(super) empty_repositories: Vec<String>,
     pub(super) recorded_names: PackageNames,
@@ -136,6 +150,9 @@ pub(super) struct DateReader {
 
 impl DateReader {
     /// Dates the findings of all checked assets that are new or whose sightings changed. Blocks.
+    ///
+    /// The sightings of many assets change when a new vulnerability is recorded, which only confirms the
+    /// times that its findings have. Such a backlog is left to [`Self::take_turn`].
     pub(super) fn update(
         &mut self,
         table: &mut Table,
@@ -166,22 +183,49 @@ impl DateReader {
                 if assets.is_empty() && is_first {
                     self.empty_repositories.push(repository);
                 }
-                table.dated -= assets;
+                self.outdated |= assets;
             }
         }
 
-        let entries: Vec<usize> = table.undated.0.iter().copied().collect();
-        for assets in batches(&(&table.undated.1 & &table.dated)) {
-            date(table, shared, account, &assets, entries.iter().copied())?;
+        self.outdated &= &table.dated;
+        if self.outdated.len() <= REPOSITORIES_PER_TURN as u64 {
+            table.dated -= std::mem::take(&mut self.outdated);
         }
-        table.undated = Default::default();
-
-        for assets in batches(&(&table.checked - &table.dated)) {
-            date(table, shared, account, &assets, 0..table.entries.len())?;
-            table.dated |= assets;
-        }
-        Ok(())
+        date_new(table, shared, account)
     }
+
+    pub(super) fn has_backlog(&self) -> bool {
+        !self.outdated.is_empty()
+    }
+
+    /// Dates a part of the backlog. Blocks.
+    pub(super) fn take_turn(
+        &mut self,
+        table: &mut Table,
+        shared: &Shared,
+        account: &AccountName,
+    ) -> Result<(), StateError> {
+        let next: Numbers = self.outdated.iter().take(REPOSITORIES_PER_TURN).collect();
+        self.outdated -= &next;
+        table.dated -= next;
+
+        date_new(table, shared, account)
+    }
+}
+
+/// Dates the new findings of dated assets, and all findings of the other checked assets.
+fn date_new(table: &mut Table, shared: &Shared, account: &AccountName) -> Result<(), StateError> {
+    let entries: Vec<usize> = table.undated.0.iter().copied().collect();
+    for assets in batches(&(&table.undated.1 & &table.dated)) {
+        date(table, shared, account, &assets, entries.iter().copied())?;
+    }
+    table.undated = Default::default();
+
+    for assets in batches(&(&table.checked - &table.dated)) {
+        date(table, shared, account, &assets, 0..table.entries.len())?;
+        table.dated |= assets;
+    }
+    Ok(())
 }
 
 fn batches(assets: &Numbers) -> Vec<Numbers> {

@@ -10,6 +10,7 @@ use kedge_artifact::text::wildcard;
 use kedge_artifact::time::Timestamp;
 use kedge_estate::Numbers;
 use kedge_layers::lineage::chain_ids;
+use std::cell::OnceCell;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 use tokio::time::Instant;
@@ -183,27 +184,32 @@ pub(super) fn select_label<'a>(
 pub(super) struct Origins<'a> {
     table: &'a Table,
     details: &'a Details,
-    /// The base images that have each package version.
-    packages: HashMap<usize, Numbers>,
+    /// The base images that have each package version. A query that only counts does not need them.
+    packages: OnceCell<HashMap<usize, Numbers>>,
 }
 
 impl<'a> Origins<'a> {
-    pub(super) fn new(table: &'a Table, details: &'a Details) -> Self {
+    pub(super) const fn new(table: &'a Table, details: &'a Details) -> Self {
+        Self { table, details, packages: OnceCell::new() }
+    }
+
+    fn base_packages(&self) -> HashMap<usize, Numbers> {
+        let Self { table, details, .. } = self;
         let bases: Numbers = details.children.keys().copied().collect();
         let mut packages: HashMap<usize, Numbers> = HashMap::new();
         for entry in table.entries.iter().filter(|it| !bases.is_empty() && it.is_in_any(&bases)) {
             *packages.entry(entry.package).or_default() |= &entry.copies[0] & &bases;
         }
-        Self { table, details, packages }
+        packages
     }
 
     /// Returns the base images that have a package version.
     pub(super) fn bases_with(&self, package: usize) -> Option<&Numbers> {
-        self.packages.get(&package)
+        self.packages.get_or_init(|| self.base_packages()).get(&package)
     }
 
     pub(super) fn of(&self, package: usize, asset: u32) -> Origin {
-        let has_package = |base| self.packages.get(&package).is_some_and(|it| it.contains(base));
+        let has_package = |base| self.bases_with(package).is_some_and(|it| it.contains(base));
         match self.details.bases.get(&asset) {
             _ if self.table.asset(asset).kind != AssetKind::Image => Origin::Own,
             Some(base) if has_package(*base) => Origin::Base,

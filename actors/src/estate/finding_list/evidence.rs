@@ -5,8 +5,9 @@ pub(super) mod unread;
 
 use super::asset::Asset;
 use super::coverage::{END_OF_LIFE, can_hide, package_gap};
+use super::entry::Entry;
 use super::record::State;
-use super::table::{Entry, Table};
+use super::table::Table;
 use kedge_artifact::image::Platform;
 use kedge_artifact::package::PackageKind;
 use kedge_estate::Numbers;

@@ -16,7 +16,7 @@ use crate::checks::inputs::coverage_key;
 use crate::estate::off_thread;
 use crate::limits::INDEXED_AT_A_TIME;
 use crate::runtime::fault::Fault;
-use crate::runtime::pinned;
+use crate::runtime::pinned::{self, Priority};
 use crate::runtime::task::AbortOnDrop;
 use futures::{FutureExt, StreamExt};
 use kedge_artifact::package::{Package, PackageKind};
@@ -199,7 +199,8 @@ impl Preparation {
                 .boxed()
         };
         let groups = groups.into_values().map(match_group);
-        let mut results = pin!(pinned::run(groups, INDEXED_AT_A_TIME, INDEXED_AT_A_TIME));
+        let results = pinned::run(groups, INDEXED_AT_A_TIME, INDEXED_AT_A_TIME, Priority::Normal);
+        let mut results = pin!(results);
 
         let mut unreadable = Numbers::new();
         while let Some(result) = results.next().await {

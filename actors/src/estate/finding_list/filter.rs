@@ -3,6 +3,7 @@
 use super::asset::AssetKind;
 use super::cache::Cache;
 use super::details::Origin;
+use super::rating::Rating;
 use super::record::{Record, State};
 use super::sightings::FindingSet;
 use super::table::Table;
@@ -175,20 +176,20 @@ impl AssetFilter {
     }
 
     pub(super) fn running_assets(&self, table: &Table) -> Numbers {
-        self.containers.keys().filter_map(|digest| table.number(digest)).collect()
+        table.numbers_of(&self.containers)
     }
 }
 
 impl FindingFilter {
     /// Applies the conditions that depend only on the record, except `text` and `states`.
-    pub(super) fn matches(&self, record: &Record) -> bool {
-        self.exploited.is_none_or(|exploited| exploited == record.is_exploited)
-            && self.fixable.is_none_or(|fixable| fixable == record.is_fixable())
-            && (self.severities.is_empty() || self.severities.contains(&record.severity))
-            && self.min_severity.is_none_or(|minimum| record.ranked_severity() >= minimum)
+    pub(super) fn matches(&self, rating: &Rating, record: &Record) -> bool {
+        self.exploited.is_none_or(|exploited| exploited == rating.is_exploited)
+            && self.fixable.is_none_or(|fixable| fixable == rating.is_fixable)
+            && (self.severities.is_empty() || self.severities.contains(&rating.severity))
+            && self.min_severity.is_none_or(|minimum| rating.ranked_severity >= minimum)
             && self
                 .min_severity_unless_attacked
-                .is_none_or(|minimum| record.is_attacked() || record.severity >= minimum)
+                .is_none_or(|minimum| rating.is_attacked || rating.severity >= minimum)
             && self.min_epss.is_none_or(|minimum| record.epss().is_some_and(|it| it >= minimum))
             && (self.vulnerabilities.is_empty()
                 || self.vulnerabilities.iter().any(|id| record.is_about(id)))

@@ -7,7 +7,7 @@ use super::candidates::{Candidate, Selector};
 use super::counts::Tally;
 use super::dates::FirstSeen;
 use super::query::{Grouping, Rank};
-use super::record::Priority;
+use super::rating::Priority;
 use kedge_artifact::time::Timestamp;
 use kedge_estate::Numbers;
 use std::cmp::Reverse;
@@ -102,8 +102,8 @@ impl RowDates {
 impl<'a> Group<'a> {
     fn add(&mut self, candidate: &'a Candidate<'a>, share: Share, target_ms: Option<i64>) {
         let entry = candidate.entry;
-        let record = &entry.record;
-        self.tally.add(record, candidate.state, share.count.into(), candidate.is_selected);
+        let rating = &entry.rating;
+        self.tally.add(rating, candidate.state, share.count.into(), candidate.is_selected);
         if !candidate.is_selected {
             return;
         }
@@ -113,7 +113,7 @@ impl<'a> Group<'a> {
         self.dates.add(share, target_ms);
 
         // An open finding represents the group even if a decided one has a higher priority.
-        let priority = record.priority(share.is_running);
+        let priority = rating.priority(share.is_running);
         let order = |priority, it: &'a Candidate<'a>| {
             (it.state, Reverse(priority), &it.entry.record, it.decision.map(|it| it.row.id))
         };
@@ -121,7 +121,7 @@ impl<'a> Group<'a> {
         if self.first.is_none_or(is_before) {
             self.first = Some((priority, candidate));
         }
-        self.rank.add(record, share.is_running, share.count.into());
+        self.rank.add(rating, share.is_running, share.count.into());
     }
 }
 

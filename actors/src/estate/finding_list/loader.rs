@@ -14,7 +14,7 @@ use crate::images::results::attached::AttachedDocuments;
 use crate::images::results::{Results, result};
 use crate::limits::INDEXED_AT_A_TIME;
 use crate::runtime::fault::Fault;
-use crate::runtime::pinned;
+use crate::runtime::pinned::{self, Priority};
 use futures::{FutureExt, StreamExt};
 use kedge_artifact::digest::Digest;
 use kedge_artifact::finding::Matches;
@@ -65,7 +65,8 @@ impl Loader {
             future.boxed()
         };
         let futures = assets.into_iter().map(match_asset);
-        let mut results = pin!(pinned::run(futures, thread_count, INDEXED_AT_A_TIME));
+        let results = pinned::run(futures, thread_count, INDEXED_AT_A_TIME, Priority::Normal);
+        let mut results = pin!(results);
 
         let mut batch = MatchBatch::default();
         while let Some(result) = results.next().await {

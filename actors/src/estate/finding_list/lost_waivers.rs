@@ -3,10 +3,10 @@
 
 use super::cache::Cache;
 use super::covered::is_within;
+use super::entry::Entry;
 use super::filter::AssetFilter;
 use super::record::State;
 use super::sightings::{Replacement, SightingChanges};
-use super::table::Entry;
 use super::waivers::ChangedRisk;
 use crate::estate::{Estate, off_thread};
 use crate::runtime::fault::Fault;

@@ -3,8 +3,9 @@
 //! The table holds findings as they are before decisions. A query splits an entry by these sets, so
 //! a decision changes the counts without any matching.
 
+use super::entry::Entry;
 use super::record::Record;
-use super::table::{Entry, Table};
+use super::table::Table;
 use crate::checks::decisions::{ActiveDecision, ActiveDecisions, CoverageIndex};
 use crate::limits::WAIVER_REPOSITORIES_MAX;
 use kedge_artifact::digest::Digest;
@@ -138,8 +139,11 @@ pub(super) struct Overlay {
     decisions: Arc<ActiveDecisions>,
     /// In the order of `decisions`.
     resolved: Vec<Resolved>,
-    /// Positions in `resolved`, by the hash of a vulnerability ID. Queries look up every entry.
+    /// Positions in `resolved`, by the hash of a vulnerability ID.
     positions: BTreeMap<u64, Vec<usize>>,
+    /// By the position of an entry in the table's `layout`: whether a decision names its vulnerability.
+    is_named: Vec<bool>,
+    layout: u64,
 }
 
 impl Overlay {
@@ -167,6 +171,21 @@ impl Overlay {
             self.resolved = decisions.all.iter().map(resolve).collect();
         }
         self.decisions = decisions;
+
+        if !is_same || self.layout != table.layout {
+            self.is_named.clear();
+            self.layout = table.layout;
+        }
+        for entry in &table.entries[self.is_named.len()..] {
+            let is_named = self.positions_for(entry).next().is_some();
+            self.is_named.push(is_named);
+        }
+    }
+
+    /// Returns false if [`Self::about`] has nothing for the entry at this position. Queries ask for every
+    /// entry.
+    pub(super) fn may_be_about(&self, table: &Table, position: usize) -> bool {
+        self.layout != table.layout || self.is_named.get(position).is_none_or(|is_named| *is_named)
     }
 
     pub(super) const fn decisions(&self) -> &Arc<ActiveDecisions> {

@@ -6,12 +6,13 @@
 use super::bases::{self, BaseRow, IsNewerTag};
 use super::candidates::{Candidate, Selector};
 use super::counts::Tally;
+use super::entry::Entry;
 use super::filter::{AssetFilter, FindingFilter};
 use super::group::{Group, Grouper};
 use super::open_name::under_open_name;
-use super::record::{Priority, Record};
+use super::rating::{Priority, Rating};
+use super::record::Record;
 use super::row::{FindingRow, RowBuilder};
-use super::table::Entry;
 use kedge_artifact::advisory::SeverityRank;
 use kedge_artifact::time::Timestamp;
 use kedge_estate::Numbers;
@@ -98,14 +99,15 @@ pub(super) struct Rank {
 }
 
 impl Rank {
-    pub(super) fn add(&mut self, record: &Record, is_running: bool, count: u64) {
-        self.priority = self.priority.max(record.priority(is_running));
-        self.severity = self.severity.max(record.severity);
-        self.epss = self.epss.max(record.epss);
+    #[inline]
+    pub(super) fn add(&mut self, rating: &Rating, is_running: bool, count: u64) {
+        self.priority = self.priority.max(rating.priority(is_running));
+        self.severity = self.severity.max(rating.severity);
+        self.epss = self.epss.max(rating.epss);
         self.count += count;
-        self.stops_attack |= record.is_attacked() && record.removable_risk() > 0;
-        self.fixes_critical |= record.severity == SeverityRank::Critical && record.is_fixable();
-        self.removable_risk += count * record.removable_risk();
+        self.stops_attack |= rating.is_attacked && rating.removable_risk > 0;
+        self.fixes_critical |= rating.severity == SeverityRank::Critical && rating.is_fixable;
+        self.removable_risk += count * rating.removable_risk;
     }
 
     fn add_date(&mut self, date: Option<Timestamp>) {
@@ -135,8 +137,8 @@ pub(super) fn run(selector: &Selector<'_>) -> FindingRows {
     let (mut tally, mut exploited) = (Tally::default(), Numbers::new());
     for candidate in &candidates {
         let Candidate { entry, state, count, is_selected, .. } = candidate;
-        tally.add(&entry.record, *state, *count, *is_selected);
-        if *is_selected && entry.record.is_exploited {
+        tally.add(&entry.rating, *state, *count, *is_selected);
+        if *is_selected && entry.rating.is_exploited {
             exploited |= candidate.assets();
         }
     }
@@ -214,7 +216,13 @@ impl<'a> Pager<'a> {
         for candidate in self.selected() {
             let entry = candidate.entry;
             let (rank, _) = ranks[key(entry)].get_or_insert((Rank::default(), entry));
-            rank.add(&entry.record, candidate.is_in_any(&self.rows.running), candidate.count);
+
+            // Looking for a running asset costs more than everything else here.
+            let may_rank_higher =
+                self.query.limit > 0 && entry.rating.priority(true) > rank.priority;
+            let is_running = may_rank_higher && candidate.is_in_any(&self.rows.running);
+
+            rank.add(&entry.rating, is_running, candidate.count);
             self.visit_dates(candidate, |_, date| rank.add_date(date));
         }
         let groups: Vec<(Rank, &Entry)> = ranks.into_iter().flatten().collect();
@@ -248,15 +256,15 @@ impl<'a> Pager<'a> {
         let needs_all_keys = !matches!(self.query.order, RowOrder::Priority | RowOrder::Findings);
 
         for candidate in self.selected() {
-            let record = &candidate.entry.record;
+            let rating = &candidate.entry.rating;
             if needs_all_keys {
                 candidate
-                    .for_each_finding(|number, _| ranks[number as usize].add(record, false, 1));
+                    .for_each_finding(|number, _| ranks[number as usize].add(rating, false, 1));
                 self.visit_dates(candidate, |number, date| ranks[number as usize].add_date(date));
                 continue;
             }
 
-            let priority = record.priority(false);
+            let priority = rating.priority(false);
             candidate.for_each_finding(|number, _| {
                 let rank = &mut ranks[number as usize];
                 rank.priority = rank.priority.max(priority);
@@ -320,7 +328,7 @@ impl<'a> Pager<'a> {
         let mut ranked = Vec::new();
         for candidate in self.selected() {
             let mut rank = Rank::default();
-            rank.add(&candidate.entry.record, candidate.is_in_any(&self.rows.running), 1);
+            rank.add(&candidate.entry.rating, candidate.is_in_any(&self.rows.running), 1);
             ranked.push((rank, candidate));
         }
         if end < ranked.len() && !self.is_by_date() {
@@ -350,7 +358,7 @@ impl<'a> Pager<'a> {
                 let running = &assets & &self.rows.running;
                 for (is_running, assets) in [(false, assets - &running), (true, running)] {
                     let mut rank = Rank::default();
-                    rank.add(&candidate.entry.record, is_running, 1);
+                    rank.add(&candidate.entry.rating, is_running, 1);
                     rank.add_date(date);
                     parts.extend(
                         (!assets.is_empty()).then_some((rank, is_running, candidate, assets)),

@@ -7,6 +7,7 @@ use super::counts::Tally;
 use super::coverage::{AssetCoverage, verdict_gap_text};
 use super::filter::{AssetFilter, FindingFilter};
 use super::query::FindingQuery;
+use super::rating::Rating;
 use super::record::Record;
 use super::snapshot::{AssetSnapshot, FingerprintRules};
 use crate::estate::{Estate, StoredVerdict, off_thread};
@@ -73,8 +74,9 @@ impl AssetRisk {
     }
 
     fn offer(&mut self, record: &Arc<Record>) {
+        let priority = |record: &Record| Rating::of(record).priority(false);
         let is_higher = |top: &Arc<Record>| {
-            record.priority(false).cmp(&top.priority(false)).then_with(|| top.cmp(record)).is_gt()
+            priority(record).cmp(&priority(top)).then_with(|| top.cmp(record)).is_gt()
         };
         if self.top.as_ref().is_none_or(is_higher) {
             self.top = Some(Arc::clone(record));
@@ -263,7 +265,7 @@ impl<'a> AssetReader<'a> {
             let overdue_before = selector.overdue_before(entry, *state);
             candidate.for_each_finding(|number, first_seen| {
                 let risk = &mut risks[number as usize];
-                risk.tally.add(&entry.record, *state, 1, true);
+                risk.tally.add(&entry.rating, *state, 1, true);
                 if is_detailed {
                     risk.overdue_count += u64::from(first_seen < overdue_before);
                     risk.offer(&entry.record);

@@ -124,17 +124,6 @@ impl Deref for Record {
     }
 }
 
-/// The urgency of a finding. A greater value is more urgent. From the highest bit: whether it is
-/// attacked, whether it runs, its severity and its EPSS score.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Priority(u64);
-
-impl Priority {
-    pub(super) fn running_if(self, is_running: bool) -> Self {
-        Self(self.0 | u64::from(is_running) << 62)
-    }
-}
-
 /// A finding, and its suppression if it is not open.
 pub(super) type Stated<'a> = (&'a Finding, Option<&'a Suppressed>);
 
@@ -215,18 +204,6 @@ impl Record {
     #[must_use]
     pub fn epss(&self) -> Option<f64> {
         self.epss.map(|scaled| f64::from(scaled) / EPSS_SCALE)
-    }
-
-    /// Returns `risk` if an upgrade fixes the finding, or if the package must be removed.
-    pub(super) fn removable_risk(&self) -> u64 {
-        if self.is_fixable() || self.is_malicious { self.risk.into() } else { 0 }
-    }
-
-    pub(super) fn priority(&self, is_running: bool) -> Priority {
-        let attack = u64::from(self.is_attacked()) << 63;
-        let severity = (self.ranked_severity() as u64) << 40;
-        let epss = self.epss.map_or(0, |score| u64::from(score) + 1);
-        Priority(attack | severity | epss).running_if(is_running)
     }
 
     /// Returns the path of one of the packages that have this record in an asset.

@@ -2,7 +2,8 @@
 //! `docs/decisions/055-finding-identity.md`.
 
 use super::cache::Cache;
-use super::table::{Entry, Table};
+use super::entry::Entry;
+use super::table::Table;
 use crate::checks::finding_history::recorded_name;
 use crate::estate::indexer::fault;
 use crate::estate::row::{NAME, Row};

@@ -50,7 +50,7 @@ pub struct FindingRow {
     pub path: String,
     /// Distinguishes the findings of one asset that have the same record.
     pub(super) copy: usize,
-    /// See [`super::table::Entry::package`].
+    /// See [`super::entry::Entry::package`].
     pub(super) package_number: usize,
 }
 
@@ -78,7 +78,7 @@ impl<'a> RowBuilder<'a> {
             (self.selector.cache, candidate.entry, &candidate.entry.record);
         let (asset, team) = (cache.table.asset(number), cache.teams.of(number));
         let (mut tally, mut dates) = (Tally::default(), RowDates::default());
-        tally.add(record, candidate.state, 1, true);
+        tally.add(&entry.rating, candidate.state, 1, true);
         for (_, first_seen) in entry.dates.of(&Numbers::from([number])) {
             let mut share = Share::EMPTY;
             share.add(first_seen, self.selector.overdue_before(entry, candidate.state), false);

@@ -69,7 +69,7 @@ impl FindingTotals {
                 *hash = hash.wrapping_add(asset.wrapping_mul(package));
             }
 
-            totals.tally.add(&entry.record, *state, finding_count, true);
+            totals.tally.add(&entry.rating, *state, finding_count, true);
             totals.running_finding_count += entry.count_in(&(&assets & &running));
             if entry.record.is_attacked() {
                 totals.attacked_count += finding_count;

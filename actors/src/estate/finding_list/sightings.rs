@@ -3,10 +3,11 @@
 
 use super::cache::Cache;
 use super::dates::FirstSeen;
+use super::entry::Entry;
 use super::overlay::Overlay;
 use super::record::State;
-use super::table::{Entry, Table};
-use crate::limits::{GONE_SIGHTINGS_KEPT_MS, REPOSITORIES_AT_A_TIME, SIGHTINGS_PER_REPOSITORY_MAX};
+use super::table::Table;
+use crate::limits::{GONE_SIGHTINGS_KEPT_MS, REPOSITORIES_PER_TURN, SIGHTINGS_PER_REPOSITORY_MAX};
 use kedge_artifact::digest::Digest;
 use kedge_artifact::time::Timestamp;
 use kedge_estate::Numbers;
@@ -180,7 +181,7 @@ pub(super) fn compare(
     let checked = &current.all & &table.checked;
     let changed =
         (&checked ^ &table.compared) | ((&current.running & &checked) - &table.compared_running);
-    let changed: Numbers = changed.into_iter().take(REPOSITORIES_AT_A_TIME).collect();
+    let changed: Numbers = changed.into_iter().take(REPOSITORIES_PER_TURN).collect();
     let mut names: BTreeSet<String> = empty.into_iter().collect();
     names.extend(changed.iter().flat_map(|number| table.asset(number).repositories.clone()));
     let mut repositories: BTreeMap<&str, Repository> = BTreeMap::new();

@@ -2,7 +2,7 @@
 
 use super::asset::{Asset, AssetKind};
 use super::coverage::UNCHECKED_PACKAGE;
-use super::dates::Dates;
+use super::entry::Entry;
 use super::evidence::unread::UnreadByAsset;
 use super::record::{Adjustment, Match, Record};
 use super::shared::SharedMatches;
@@ -13,8 +13,7 @@ use kedge_assess::NameBits;
 use kedge_estate::Numbers;
 use kedge_feeds::dataset::Dataset;
 use kedge_matcher::highest_epss;
-use kedge_model::first_seen::{FindingKey, PackageName, PackageNames};
-use kedge_policy::fingerprint::short_hash;
+use kedge_model::first_seen::{PackageName, PackageNames};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::hash::Hash;
@@ -26,6 +25,11 @@ pub(super) const FEW_ASSETS: u64 = 8;
 /// Roaring stores more than 4,096 numbers of one range as a bitmap.
 const PADDING: u32 = 4_097;
 
+/// Queries and the reconciler each have their own running images.
+const RESOLVED_MAX: usize = 4;
+
+type Containers = HashMap<Digest, u64>;
+
 /// Each asset has a number, and freed numbers are reused.
 #[derive(Default)]
 pub(super) struct Table {
@@ -35,11 +39,17 @@ pub(super) struct Table {
     numbers: HashMap<Digest, u32>,
     free: Vec<u32>,
     pub(super) sets: AssetSets,
+    /// The assets that [`Entry::current_count`] covers. It follows `sets.current`.
+    pub(super) counted: Numbers,
+    /// The latest results of [`Self::numbers_of`], until an asset gets or loses a number.
+    resolved: Mutex<Vec<(Arc<Containers>, Numbers)>>,
     pub(super) unread: UnreadByAsset,
     repositories: HashMap<String, Vec<u32>>,
     /// The assets that were added, renamed, annotated or deleted since the set was last cleared.
     pub(super) changed: Numbers,
     pub(super) entries: Vec<Entry>,
+    /// Changes when entries lose their positions.
+    pub(super) layout: u64,
     positions: HashMap<(Arc<Match>, Adjustment), usize>,
     vulnerabilities: HashMap<String, usize>,
     /// The positions of the entries for OS packages, by [`Entry::vulnerability`].
@@ -107,49 +117,6 @@ impl AssetSets {
     }
 }
 
-#[derive(Debug)]
-pub(super) struct Entry {
-    pub(super) record: Arc<Record>,
-    pub(super) key: FindingKey,
-    /// Hashes of the IDs by which decisions name the record.
-    pub(super) id_hashes: Box<[u64]>,
-    pub(super) dates: Dates,
-    /// The record's IDs and package name in lowercase, one per line.
-    pub(super) text: String,
-    /// Equal for the records of one vulnerability.
-    pub(super) vulnerability: usize,
-    /// Equal for the records of one package version.
-    pub(super) package: usize,
-    /// An asset can have several copies of a package version, for example for two architectures.
-    /// The set at index `n` has the assets with more than `n` copies.
-    pub(super) copies: Vec<Numbers>,
-    /// The assets in which statements close the finding in some of their waiver repositories, with
-    /// the other repositories.
-    partly_closed: BTreeMap<u32, NameBits>,
-}
-
-impl Entry {
-    /// Returns the waiver repositories of an asset in which no statement closes the finding.
-    pub(super) fn open_under(&self, asset: u32) -> NameBits {
-        // Copies can differ, and none of them may look closed while it is open.
-        let has_copies = self.copies.get(1).is_some_and(|set| set.contains(asset));
-        self.partly_closed.get(&asset).copied().filter(|_| !has_copies).unwrap_or(NameBits::MAX)
-    }
-
-    /// Returns the number of findings in these assets.
-    pub(super) fn count_in(&self, assets: &Numbers) -> u64 {
-        self.copies.iter().map(|set| set.intersection_len(assets)).sum()
-    }
-
-    pub(super) fn is_in_any(&self, assets: &Numbers) -> bool {
-        let Some(own) = self.copies.first() else { return false };
-        if assets.len() <= FEW_ASSETS {
-            return assets.iter().any(|number| own.contains(number));
-        }
-        !own.is_disjoint(assets)
-    }
-}
-
 impl Table {
     /// Returns the asset with a number that came from this table.
     pub(super) fn asset(&self, number: u32) -> &Arc<Asset> {
@@ -158,6 +125,23 @@ impl Table {
 
     pub(super) fn number(&self, digest: &Digest) -> Option<u32> {
         self.numbers.get(digest).copied()
+    }
+
+    /// Returns the numbers of running images. Each query needs them several times.
+    pub(super) fn numbers_of(&self, containers: &Arc<Containers>) -> Numbers {
+        if containers.is_empty() {
+            return Numbers::new();
+        }
+
+        let mut resolved = self.resolved.lock();
+        if let Some((_, numbers)) = resolved.iter().find(|(it, _)| Arc::ptr_eq(it, containers)) {
+            return numbers.clone();
+        }
+
+        let numbers: Numbers = containers.keys().filter_map(|digest| self.number(digest)).collect();
+        resolved.truncate(RESOLVED_MAX - 1);
+        resolved.insert(0, (Arc::clone(containers), numbers.clone()));
+        numbers
     }
 
     /// Returns the checked assets with files or packages that were not checked.
@@ -228,18 +212,18 @@ impl Table {
 
     /// Drops all findings, and keeps the assets with their numbers.
     pub(super) fn clear_findings(&mut self) {
-        let Self {
-            assets, numbers, free, sets, unread, repositories, changed, package_names, ..
-        } = std::mem::take(self);
+        let old = std::mem::take(self);
         *self = Self {
-            assets,
-            numbers,
-            free,
-            sets,
-            unread,
-            repositories,
-            changed,
-            package_names,
+            assets: old.assets,
+            numbers: old.numbers,
+            free: old.free,
+            sets: old.sets,
+            counted: old.counted,
+            unread: old.unread,
+            repositories: old.repositories,
+            changed: old.changed,
+            package_names: old.package_names,
+            layout: old.layout + 1,
             ..Self::default()
         };
         self.shared.is_modified = true;
@@ -280,6 +264,23 @@ impl Table {
         }
         self.invalidate(&outdated);
         added.into_iter().for_each(|asset| self.add_asset(asset));
+        self.count_current();
+    }
+
+    /// Updates the counts of the entries for the assets that have become current, or no longer are.
+    fn count_current(&mut self) {
+        let changed = (&self.counted ^ &self.sets.current) & &self.checked;
+        let entering = self.padded(&(&changed - &self.counted));
+        let leaving = self.padded(&(&changed & &self.counted));
+        self.counted.clone_from(&self.sets.current);
+        if changed.is_empty() {
+            return;
+        }
+
+        for entry in &mut self.entries {
+            entry.current_count += entry.count_in(&entering);
+            entry.current_count -= entry.count_in(&leaving);
+        }
     }
 
     fn add_asset(&mut self, asset: Arc<Asset>) {
@@ -298,6 +299,7 @@ impl Table {
         self.sets.set(number, Some(&asset));
         self.unread.reset(number, asset.gap_count);
         self.numbers.insert(asset.digest, number);
+        self.resolved.get_mut().clear();
         self.assets[number as usize] = Some(asset);
     }
 
@@ -314,6 +316,7 @@ impl Table {
         self.sets.set(number, None);
         self.unread.reset(number, 0);
         self.numbers.remove(&asset.digest);
+        self.resolved.get_mut().clear();
         Some(asset)
     }
 
@@ -337,11 +340,9 @@ impl Table {
         self.shared.forget(&assets);
 
         let padded = self.padded(&assets);
+        let current = self.padded(&(&assets & &self.counted));
         for entry in self.entries.iter_mut().filter(|entry| entry.is_in_any(&padded)) {
-            entry.dates.remove(&padded);
-            entry.copies.iter_mut().for_each(|set| subtract(set, &padded));
-            entry.copies.retain(|set| !set.is_empty());
-            entry.partly_closed.retain(|number, _| !assets.contains(*number));
+            entry.remove_all(&padded, &current);
         }
     }
 
@@ -360,18 +361,7 @@ impl Table {
         }
 
         let record = rated(Arc::clone(matched), key.1.clone(), self.data.as_deref());
-        let words: Vec<&str> = record.ids().chain([&record.package]).map(String::as_str).collect();
-        self.push(Entry {
-            text: words.join("\n").to_lowercase(),
-            vulnerability: 0,
-            package: 0,
-            copies: Vec::new(),
-            partly_closed: BTreeMap::new(),
-            key: FindingKey::of(record.identity()),
-            id_hashes: record.identity().ids().map(short_hash).collect(),
-            dates: Dates::default(),
-            record: Arc::new(record),
-        })
+        self.push(Entry::new(record))
     }
 
     fn push(&mut self, mut entry: Entry) -> usize {
@@ -407,44 +397,19 @@ impl Table {
             self.undated.1 |= assets;
         }
 
-        let Entry { copies, partly_closed, .. } = &mut self.entries[position];
-        if let Some(names) = open_under {
-            partly_closed.extend(assets.iter().map(|number| (number, names)));
-        }
-
-        let mut remaining = assets.clone();
-        for set in copies.iter_mut() {
-            let repeated = &*set & &remaining;
-            unite(set, &remaining);
-            remaining = repeated;
-        }
-        if !remaining.is_empty() {
-            copies.push(remaining);
-        }
+        self.entries[position].add(assets, open_under, &self.counted);
     }
 
     /// Removes one finding from each of the assets.
     pub(super) fn remove(&mut self, position: usize, assets: &Numbers) {
-        let Entry { copies, partly_closed, dates, .. } = &mut self.entries[position];
-        partly_closed.retain(|number, _| !assets.contains(*number));
-
-        let mut remaining = assets.clone();
-        for set in copies.iter_mut().rev() {
-            let present = &*set & &remaining;
-            *set -= &present;
-            remaining -= present;
-        }
-        copies.retain(|set| !set.is_empty());
-        dates.remove(&copies.first().map_or_else(|| assets.clone(), |kept| assets - kept));
+        self.entries[position].remove(assets, &self.counted);
     }
 
     /// Switches to a generation whose matches the table already has, and looks up its scores.
     pub(super) fn rate(&mut self, data: Arc<Dataset>) {
-        for Entry { record, .. } in &mut self.entries {
-            let new = rated(Arc::clone(&record.matched), record.adjustment(), Some(&data));
-            if new != **record {
-                *record = Arc::new(new);
-            }
+        for entry in &mut self.entries {
+            let record = &entry.record;
+            entry.rate(rated(Arc::clone(&record.matched), record.adjustment(), Some(&data)));
         }
 
         self.fingerprints.get_mut().known.clear();
@@ -462,6 +427,7 @@ impl Table {
         self.vulnerabilities = HashMap::new();
         self.os_entries = HashMap::new();
         self.packages = HashMap::new();
+        self.layout += 1;
 
         let old = std::mem::take(&mut self.entries).into_iter();
         let moved: Vec<Option<usize>> =

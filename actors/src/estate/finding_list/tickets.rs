@@ -1,9 +1,10 @@
 //! Counts the findings that remain of each ticket.
 
 use super::cache::Cache;
+use super::entry::Entry;
 use super::filter::AssetFilter;
 use super::record::State;
-use super::table::{Entry, Table};
+use super::table::Table;
 use crate::checks::decisions::ActiveDecision;
 use crate::checks::names::repository_part;
 use crate::estate::{Estate, off_thread, unreadable};

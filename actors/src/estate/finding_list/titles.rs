@@ -29,7 +29,7 @@ impl Titles {
         text: &str,
     ) -> Result<HashSet<usize>, Fault> {
         let (text, mut found) = (text.to_lowercase(), HashSet::new());
-        for entry in table.entries.iter().filter(|entry| entry.record.is_exploited) {
+        for entry in table.entries.iter().filter(|entry| entry.rating.is_exploited) {
             if self.get(data, &entry.record.id)?.to_lowercase().contains(&text) {
                 found.insert(entry.vulnerability);
             }

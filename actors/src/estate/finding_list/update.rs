@@ -147,6 +147,11 @@ impl Estate {
                 continue;
             }
 
+            if cache.dates.has_backlog() {
+                date_backlog(cache, self.loader(account)).await?;
+                continue;
+            }
+
             let details = if cache.needs_details(filter) { cache.details.missing.len() } else { 0 };
             // Reading an image's labels can add it to the selected assets, and must still count.
             let pending = cache.pending(&cache.needed(filter)).len() + 3 * details;
@@ -235,6 +240,15 @@ impl Estate {
             }
         }
     }
+}
+
+/// Reads some of the changed first-seen times, and unlocks the table.
+async fn date_backlog(mut cache: Locked, loader: Loader) -> Result<(), Fault> {
+    off_thread(move || {
+        let Cache { dates, table, .. } = &mut *cache;
+        Ok(dates.take_turn(table, &loader.indexer.shared, &loader.account)?)
+    })
+    .await
 }
 
 /// The next step toward a table that covers the selected assets.

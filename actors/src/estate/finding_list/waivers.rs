@@ -3,11 +3,12 @@
 use super::cache::Cache;
 use super::candidates::{Candidate, Selector};
 use super::coverage::AssetCoverage;
+use super::entry::Entry;
 use super::filter::{AssetFilter, FindingFilter};
 use super::query::FindingQuery;
 use super::record::{Record, Source, State};
 use super::sightings::{FindingSet, SightingChanges};
-use super::table::{Entry, Table};
+use super::table::Table;
 use crate::checks::annotations;
 use crate::estate::{Estate, off_thread};
 use crate::runtime::fault::Fault;

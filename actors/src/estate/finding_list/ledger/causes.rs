@@ -3,8 +3,9 @@
 
 use super::holdings::{Group, Holdings};
 use crate::estate::finding_list::details::prefix;
+use crate::estate::finding_list::entry::Entry;
 use crate::estate::finding_list::record::State;
-use crate::estate::finding_list::table::{Entry, Table};
+use crate::estate::finding_list::table::Table;
 use kedge_artifact::package::PackageKind;
 use kedge_estate::Numbers;
 use kedge_model::first_seen::FindingKey;
