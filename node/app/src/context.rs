@@ -7,7 +7,7 @@ use crate::callers::Callers;
 use crate::error::AppError;
 use crate::limits::{LISTS_READ_MAX, UPLOADS_MAX};
 use crate::options::Options;
-use crate::{access, activity, blocking, findings, reporting, runtime, system, upload};
+use crate::{access, activity, assets, blocking, findings, reporting, runtime, system, upload};
 use kedge_actors::system::System;
 use kedge_actors::watches::Defaults;
 use kedge_artifact::image::Platform;
@@ -36,6 +36,7 @@ pub struct Shared {
     pub(crate) documents: upload::Limits,
     pub(crate) access: access::State,
     pub(crate) activity: activity::State,
+    pub(crate) assets: assets::State,
     pub(crate) findings: findings::State,
     pub(crate) reporting: reporting::State,
     pub(crate) runtime: runtime::State,
@@ -75,6 +76,7 @@ impl Context {
             documents: upload::Limits::default(),
             access: access::State::new()?,
             activity: activity::State::default(),
+            assets: assets::State::default(),
             findings: findings::State::default(),
             reporting: reporting::State::default(),
             runtime: runtime::State::default(),

@@ -32,6 +32,7 @@ mod callers;
 mod cursor;
 mod propose;
 pub mod repeat;
+mod reuse;
 mod tasks;
 mod text;
 pub mod upload;

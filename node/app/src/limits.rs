@@ -294,10 +294,16 @@ pub use kedge_actors::limits::INVENTORY_CURRENT_MS;
 pub const REPORTS_READ_MAX: usize = 2;
 /// How long counts of running containers are cached. Every image list needs them.
 pub const RUNNING_COUNTS_TTL: Duration = Duration::from_secs(5);
-/// Up to this many running containers, the counts are recomputed after every write.
+/// Up to this many running containers, the counts are recomputed after every change of a report or an image.
 pub const RUNNING_COUNTS_EXACT_MAX: usize = 1_000;
-/// Accounts whose counts of running containers are cached.
-pub const ACCOUNTS_COUNTED_MAX: usize = 100;
+/// Accounts whose running containers, unfinished jobs and approximate results are cached.
+pub const ACCOUNTS_COUNTED_MAX: usize = 1_000;
+/// Up to this many images, a result is exact even if the caller accepts an approximate one.
+pub const EXACT_IMAGES_MAX: u64 = 500;
+/// An approximate result is replaced after this multiple of its computing time, within the next two limits.
+pub const APPROXIMATE_PAUSE_FACTOR: u32 = 50;
+pub const APPROXIMATE_AGE_MIN: Duration = Duration::from_secs(5);
+pub const APPROXIMATE_AGE_MAX: Duration = Duration::from_secs(120);
 
 /// Images that one request archives. Each needs a lookup and a check for running containers.
 pub const ARCHIVE_REQUEST_IMAGES_MAX: usize = 1_000;

@@ -16,6 +16,7 @@ mod options;
 
 pub use axum::body::Body;
 pub use axum::response::Response;
+pub use frame::concurrency::Permits;
 pub use frame::pending::PendingReads;
 pub use kedge_app::handler::Client as Source;
 pub use options::Options;

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod blobs;
+mod console;
 mod discovery;
 mod identity;
 mod keys;

@@ -9,7 +9,7 @@ use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
 use http_body_util::{BodyExt as _, Limited};
 use kedge_api::kedge::sessions::{GetSession, Session};
 use kedge_api::operation::{Operation, Request};
-use kedge_rest::{Body, Interface, Response};
+use kedge_rest::{Body, Interface, Permits, Response};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -34,6 +34,11 @@ const CSRF: HeaderName = HeaderName::from_static("x-csrf-token");
 pub(crate) const JSON: HeaderValue = HeaderValue::from_static("application/json");
 /// Cookie that stores the selected account.
 pub(crate) const ACCOUNT_COOKIE: &str = "kedge-account";
+
+/// The API's error code, and a text that replaces the API's advice for programs.
+const NO_QUORUM: &str = "no_quorum";
+const NO_QUORUM_TEXT: &str = "This node cannot reach a majority of the cluster's voters, so it cannot \
+                              show current data or save changes.";
 
 /// Characters that are percent-encoded in a path segment.
 const SEGMENT: &AsciiSet =
@@ -73,6 +78,8 @@ type Reply<'a, T> = BoxFuture<'a, Result<T, PageError>>;
 pub(crate) struct Client {
     interface: Interface,
     headers: HeaderMap,
+    /// Makes all reads of a page count as one request toward the API's limits.
+    permits: Permits,
 }
 
 /// The fields of both API error formats.
@@ -81,6 +88,7 @@ pub(crate) struct Client {
 struct ErrorBody {
     message: String,
     title: String,
+    code: Value,
     detail: Value,
     request_id: String,
     anchore_request_id: String,
@@ -108,7 +116,7 @@ impl Client {
         if let Some(account) = account.and_then(|account| HeaderValue::from_str(&account).ok()) {
             headers.insert(ACCOUNT, account);
         }
-        Self { interface, headers }
+        Self { interface, headers, permits: Permits::default() }
     }
 
     /// Returns the selected account, if any.
@@ -318,7 +326,8 @@ impl Client {
 
     async fn answer(&self, method: Method, path: &str, body: Body) -> Result<Response, PageError> {
         let token = self.csrf_token(&method).await;
-        let mut request = http::Request::builder().method(method).uri(path);
+        let mut request =
+            http::Request::builder().method(method).uri(path).extension(self.permits.clone());
         if let Some(headers) = request.headers_mut() {
             headers.clone_from(&self.headers);
             if let Some(token) = token {
@@ -395,12 +404,18 @@ fn refusal(status: StatusCode, bytes: &[u8]) -> PageError {
     let detail = body.detail.as_str().unwrap_or_default().to_owned();
     let texts = [body.message, detail, body.title, status.to_string()];
     let message = texts.into_iter().find(|text| !text.is_empty()).unwrap_or_default();
-    let message = explain_missing_permission(&message).unwrap_or(message);
+    let lacks_quorum = body.code == NO_QUORUM || body.detail["code"] == NO_QUORUM;
+    let message = if lacks_quorum {
+        NO_QUORUM_TEXT.to_owned()
+    } else {
+        explain_missing_permission(&message).unwrap_or(message)
+    };
+
     let ids = [body.anchore_request_id, body.request_id];
     let request_id = ids.into_iter().find(|id| !id.is_empty()).unwrap_or_default();
     let details = body.detail["validation_details"].as_array().into_iter().flatten();
     let details = details.filter_map(Value::as_str).map(str::to_owned).collect();
-    PageError::Rejected { status, message, request_id, details }
+    PageError::Rejected { status, message, request_id, details, lacks_quorum }
 }
 
 #[cfg(test)]

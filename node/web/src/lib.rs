@@ -49,8 +49,10 @@ use futures::FutureExt as _;
 use http::header::ACCEPT;
 use http::{Method, Request, StatusCode};
 use kedge_api::anchore::users::GetUser;
+use kedge_api::kedge::cluster::GetClusterStatus;
 use kedge_rest::{Body, Interface, PendingReads, Response, Source};
 use minijinja::Value;
+use minijinja::value::Serde;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
@@ -221,6 +223,7 @@ impl Console {
         problem: Option<(Form, PageError)>,
     ) -> Response {
         let visit = visit.with(problem.as_ref());
+        let client = visit.client.clone();
         let frame = frame::load(page, visit.clone());
         let (frame, shown) = futures::future::join(frame, (page.show)(visit)).await;
         let (frame, content) = match (frame, shown) {
@@ -229,7 +232,9 @@ impl Console {
                 return redirect(&sign_in::link(request.uri()));
             }
             (_, Err(PageError::Redirect(path))) => return redirect(&format!("{BASE}{path}")),
-            (Err(refusal), _) | (_, Err(refusal)) => return self.refuse(request, &refusal),
+            (Err(refusal), _) | (_, Err(refusal)) => {
+                return self.explain(request, &client, &refusal).await;
+            }
         };
         let status = match &problem {
             Some((_, refusal)) => refusal.status(),
@@ -259,7 +264,7 @@ impl Console {
             return match refusal {
                 PageError::SignIn => redirect(&sign_in::link(request.uri())),
                 PageError::Rejected { .. } | PageError::Redirect(_) | PageError::Draft => {
-                    self.refuse(request, &refusal)
+                    self.explain(request, &visit.client, &refusal).await
                 }
             };
         }
@@ -277,6 +282,22 @@ impl Console {
             Err(PageError::SignIn) => redirect(&sign_in::link(request.uri())),
             Err(refusal) => self.show(page, request, visit, Some((form, refusal))).await,
         }
+    }
+
+    /// Like [`Self::refuse`], but describes a lost quorum. The cluster's status needs none.
+    async fn explain(
+        &self,
+        request: &Request<()>,
+        client: &Client,
+        refusal: &PageError,
+    ) -> Response {
+        if !matches!(refusal, PageError::Rejected { lacks_quorum: true, .. }) {
+            return self.refuse(request, refusal);
+        }
+
+        let cluster = client.call(GetClusterStatus {}).await.ok().map(Serde);
+        let context = minijinja::context! { problem => refusal.value(), cluster };
+        self.render("no_quorum.html", &context, refusal.status(), request)
     }
 
     fn refuse(&self, request: &Request<()>, refusal: &PageError) -> Response {

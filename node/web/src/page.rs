@@ -47,6 +47,7 @@ pub(crate) enum PageError {
         request_id: String,
         /// A document's validation errors, each with a class, location and message.
         details: Vec<String>,
+        lacks_quorum: bool,
     },
 }
 
@@ -54,7 +55,7 @@ impl PageError {
     /// Creates an error that originates in the console.
     pub(crate) fn new(status: StatusCode, message: impl Into<String>) -> Self {
         let (request_id, details) = (String::new(), Vec::new());
-        Self::Rejected { status, message: message.into(), request_id, details }
+        Self::Rejected { status, message: message.into(), request_id, details, lacks_quorum: false }
     }
 
     pub(crate) fn invalid(message: &str) -> Self {

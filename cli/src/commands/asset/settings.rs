@@ -9,6 +9,7 @@ use kedge_api::kedge::builds::{
     BuildPreview, BuildSettings, GetBuildSettings, PreviewBuildSettings, PreviewedRepository,
     PutBuildSettings,
 };
+use kedge_api::kedge::summary::ApproximateQuery;
 
 #[derive(Debug, Args)]
 pub(crate) struct SettingsArgs {
@@ -51,16 +52,17 @@ pub(super) async fn run(session: &Session, args: SettingsArgs) -> Result<(), Fai
     // Scripts that do not use inactive builds get the output of earlier releases.
     let shows_inactive = retire_inactive.is_some() || settings.retire_inactive == Some(true);
 
+    let query = ApproximateQuery::default();
     if dry_run {
         let columns = &COLUMNS[..COLUMNS.len() - usize::from(!shows_inactive)];
-        let preview = client.call(PreviewBuildSettings { body }).await?;
+        let preview = client.call(PreviewBuildSettings { query, body }).await?;
         output.list_in(session.out, "BuildPreview", &preview, &preview.repositories, columns)?;
         report(session, &preview);
         return Ok(());
     }
 
     if is_change {
-        let preview = client.call(PreviewBuildSettings { body: body.clone() }).await?;
+        let preview = client.call(PreviewBuildSettings { query, body: body.clone() }).await?;
         if preview.image_count > 0 {
             report(session, &preview);
             session.confirm(&format!("retire {}?", builds(&preview)))?;

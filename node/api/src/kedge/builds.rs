@@ -1,5 +1,6 @@
 //! Retired builds: tagged images that are superseded or inactive.
 
+use crate::kedge::summary::ApproximateQuery;
 use crate::routes::Access::InAccount;
 use crate::routes::{ApiFamily, Reads, Repeat};
 use kedge_artifact::time::Timestamp;
@@ -21,7 +22,7 @@ operations! {
 
     /// Preview the current builds that these settings would retire
     PreviewBuildSettings: POST "/kedge/v1/build-settings/preview", InAccount(Permission::ListImages),
-        body: BuildSettings => BuildPreview,
+        query: ApproximateQuery, body: BuildSettings => BuildPreview,
         .repeat(Repeat::Idempotent).unaudited();
 
     /// Get whether an image is retired, and why

@@ -4,13 +4,14 @@ pub use crate::remedy::FindingCounts;
 
 use crate::anchore::search::LookedAt;
 use crate::kedge::finding_list::FindingPage;
+use crate::query::flag;
 use crate::routes::Access::InAccount;
 use crate::routes::ApiFamily;
 use kedge_artifact::time::{DAY_MS, Timestamp};
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
 #[cfg(test)]
-use utoipa::ToSchema;
+use utoipa::{IntoParams, ToSchema};
 
 operations! {
     ApiFamily::Kedge;
@@ -19,7 +20,17 @@ operations! {
     GetSummary: GET "/kedge/v1/summary", InAccount(Permission::ListImages) => Summary;
 
     /// Get daily image and finding counts
-    ListDays: GET "/kedge/v1/summary/days", InAccount(Permission::ListImages) => DayList;
+    ListDays: GET "/kedge/v1/summary/days", InAccount(Permission::ListImages),
+        query: ApproximateQuery => DayList;
+}
+
+/// Query of an operation whose result is expensive in a large account.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
+pub struct ApproximateQuery {
+    /// In an account with more than 500 images, accept a result that is up to 2 minutes old.
+    #[serde(default, deserialize_with = "flag")]
+    pub approximate: Option<bool>,
 }
 
 /// Counts of the current assets and their findings.

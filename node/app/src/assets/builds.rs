@@ -7,6 +7,7 @@ use crate::findings::list::{Reader, coverage_warnings};
 use crate::handler::Handlers;
 use crate::identity::Identity;
 use crate::limits::{BUILD_PREVIEW_NAMES_MAX, CHECK_RECORD_INTERVAL_MS};
+use crate::reuse::{Computed, Freshness, Reused};
 use kedge_actors::checks::names::ImageNames;
 use kedge_actors::estate::finding_list::FindingQuery;
 use kedge_actors::estate::{BuildStatus, INACTIVE_DAYS, InactiveReason, KeepReason, PlannedBuild};
@@ -121,23 +122,47 @@ async fn put_build_settings(
 async fn preview_build_settings(
     cx: &Context,
     caller: &Identity,
-    PreviewBuildSettings { body }: PreviewBuildSettings,
+    PreviewBuildSettings { query, body }: PreviewBuildSettings,
 ) -> Result<BuildPreview, AppError> {
-    let account = &caller.account;
-    let estate = cx.system().estate();
-    let settings = from_api(body, &stored_settings(cx, account)?);
+    let settings = from_api(body, &stored_settings(cx, &caller.account)?);
+    let reader = Reader::of_caller(cx, caller).await?;
+    if !reader.may_approximate(cx, query) {
+        return preview(cx, &reader, &settings).await;
+    }
 
-    let plan = estate.plan_builds(account, &settings, None).await?;
+    let key = cx.account_key(&caller.account)?;
+    let requested = settings.clone();
+    let freshness = |last: &Computed<CachedPreview>| {
+        if last.value.0 == requested { last.approximate_freshness() } else { Freshness::Expired }
+    };
+
+    let context = cx.clone();
+    let computation = async move {
+        let preview = preview(&context, &reader, &settings).await?;
+        Ok((settings, preview))
+    };
+    Ok(cx.assets.previews.get(&key, freshness, Box::pin(computation)).await?.1)
+}
+
+type CachedPreview = (Settings, BuildPreview);
+pub(super) type Previews = Reused<CachedPreview>;
+
+async fn preview(
+    cx: &Context,
+    reader: &Reader,
+    settings: &Settings,
+) -> Result<BuildPreview, AppError> {
+    let account = &reader.account;
+    let estate = cx.system().estate();
+
+    let plan = estate.plan_builds(account, settings, None).await?;
     let text = "the node is still reading the build times of images; try again shortly";
     let mut plan = plan.ok_or_else(|| AppError::refused(409, "selection_incomplete", text))?;
     plan.retain(|build| !(build.status.is_retired() && build.asset.is_retired()));
     let images: HashSet<Digest> =
         plan.iter().filter(|it| it.status.is_retired()).map(|it| it.asset.digest).collect();
 
-    let mut query = FindingQuery {
-        assets: Reader::of_caller(cx, caller).await?.assets,
-        ..FindingQuery::default()
-    };
+    let mut query = FindingQuery { assets: reader.assets.clone(), ..FindingQuery::default() };
     let all = estate.findings(account, query.clone()).await?;
     query.assets.among = Some(images.clone());
     let leaving = estate.findings(account, query).await?;

@@ -51,3 +51,8 @@ pub(crate) fn handlers() -> Vec<Handler> {
     ];
     modules.into_iter().flatten().collect()
 }
+
+#[derive(Default)]
+pub(crate) struct State {
+    previews: builds::Previews,
+}

@@ -33,10 +33,14 @@ pub(crate) mod vex;
 pub(crate) mod vulnerabilities;
 pub(crate) mod waivers;
 
-pub(crate) use upkeep::State;
-
 use crate::Context;
 use crate::handler::Handler;
+
+#[derive(Default)]
+pub(crate) struct State {
+    upkeep: upkeep::State,
+    weeks: summary::Weeks,
+}
 
 pub(crate) fn start(cx: &Context) {
     fixes::start(cx);

@@ -6,6 +6,7 @@ use crate::findings::list::{Reader, to_finding_counts};
 use crate::findings::search::anchore::to_search_coverage;
 use crate::handler::Handlers;
 use crate::identity::Identity;
+use crate::reuse::{Computed, Freshness, Reused};
 use kedge_actors::estate::finding_list::Movements;
 use kedge_api::kedge::summary::FindingChanges;
 use kedge_api::kedge::summary::{
@@ -17,6 +18,7 @@ use kedge_model::image::AnalysisState;
 use kedge_model::ledger::Movement;
 use kedge_model::tokens::AccountName;
 use kedge_policy::Outcome;
+use kedge_storage::keyspaces::Keyspace;
 
 pub(crate) fn handlers() -> Handlers<Operations> {
     Handlers::new().add(get_summary).add(list_days)
@@ -49,10 +51,51 @@ async fn get_summary(cx: &Context, caller: &Identity, _: GetSummary) -> Result<S
     })
 }
 
-async fn list_days(cx: &Context, caller: &Identity, _: ListDays) -> Result<DayList, AppError> {
-    let week = week(cx, &Reader::of_caller(cx, caller).await?).await?;
-    let changes = week.map(|week| week.changes(&week.movements.total()));
+async fn list_days(
+    cx: &Context,
+    caller: &Identity,
+    ListDays { query }: ListDays,
+) -> Result<DayList, AppError> {
+    let reader = Reader::of_caller(cx, caller).await?;
+    let changes = if reader.may_approximate(cx, query) {
+        approximate_changes(cx, reader).await?
+    } else {
+        total_changes(cx, &reader).await?
+    };
+
     Ok(DayList { days: days(cx, &caller.account)?, changes })
+}
+
+async fn total_changes(cx: &Context, reader: &Reader) -> Result<Option<FindingChanges>, AppError> {
+    Ok(week(cx, reader).await?.map(|week| week.changes(&week.movements.total())))
+}
+
+/// A user who has just accepted a finding expects it among the changes.
+const WAIVERS: [Keyspace; 4] = [
+    Keyspace::TriageDecisions,
+    Keyspace::Exceptions,
+    Keyspace::VexDocuments,
+    Keyspace::Annotations,
+];
+
+/// The changes of the last week, with the revisions of [`WAIVERS`] that they include.
+type CachedChanges = ([Option<u64>; WAIVERS.len()], Option<FindingChanges>);
+pub(super) type Weeks = Reused<CachedChanges>;
+
+async fn approximate_changes(
+    cx: &Context,
+    reader: Reader,
+) -> Result<Option<FindingChanges>, AppError> {
+    let key = cx.account_key(&reader.account)?;
+    let revisions = WAIVERS.map(|keyspace| cx.handle().revision(keyspace));
+    let freshness = |last: &Computed<CachedChanges>| {
+        let has_same_waivers = last.value.0 == revisions && !revisions.contains(&None);
+        if has_same_waivers { last.approximate_freshness() } else { Freshness::Expired }
+    };
+
+    let context = cx.clone();
+    let computation = async move { Ok((revisions, total_changes(&context, &reader).await?)) };
+    Ok(cx.findings.weeks.get(&key, freshness, Box::pin(computation)).await?.1)
 }
 
 /// The movements of the last seven days, or of as many as were recorded.

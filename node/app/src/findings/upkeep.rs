@@ -30,7 +30,7 @@ const SIGHTING_BYTES: usize = 25;
 const COMMAND_BYTES: usize = 48 * 1024;
 
 #[derive(Default)]
-pub(crate) struct State {
+pub(super) struct State {
     /// When each saved view was last reported as broken.
     broken_views: Mutex<HashMap<(AccountName, String), Instant>>,
 }
@@ -197,7 +197,7 @@ async fn report_broken_view(
     view: SavedView,
     error: &AppError,
 ) -> Result<(), AppError> {
-    let (key, reported) = ((account.clone(), view.name.clone()), &cx.findings.broken_views);
+    let (key, reported) = ((account.clone(), view.name.clone()), &cx.findings.upkeep.broken_views);
     reported.lock().retain(|_, at| at.elapsed() < BROKEN_VIEW_INTERVAL);
     if reported.lock().contains_key(&key) {
         return Ok(());

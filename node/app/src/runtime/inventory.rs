@@ -22,6 +22,7 @@ use crate::error::AppError;
 use crate::identity::Identity;
 use crate::limits::INVENTORY_CURRENT_MS;
 use crate::limits::{ACCOUNTS_COUNTED_MAX, INVENTORY_DOCUMENTS_CACHED};
+use crate::reuse::Reused;
 use document::Document;
 use kedge_actors::estate::finding_list::Namespace;
 use kedge_actors::watches::ANALYZE_RUNNING;
@@ -39,7 +40,7 @@ pub(super) struct Caches {
     /// Entries never expire, because documents are immutable.
     documents: Cache<Digest, Arc<Document>>,
     /// Each account's running images.
-    counts: Cache<AccountKey, running::CachedPlacement>,
+    counts: Reused<running::CachedPlacement>,
     /// Each account's workloads, which are valid as long as these entries of `counts`.
     workloads: Cache<AccountKey, (Arc<running::ContainerCounts>, Arc<owners::Fleet>)>,
 }
@@ -48,7 +49,7 @@ impl Default for Caches {
     fn default() -> Self {
         Self {
             documents: Cache::new(INVENTORY_DOCUMENTS_CACHED),
-            counts: Cache::new(ACCOUNTS_COUNTED_MAX),
+            counts: Reused::default(),
             workloads: Cache::new(ACCOUNTS_COUNTED_MAX),
         }
     }

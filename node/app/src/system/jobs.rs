@@ -2,6 +2,7 @@
 //! `kedge`.
 
 pub(crate) mod kedge;
+pub(super) mod unfinished;
 
 use crate::error::AppError;
 use crate::limits::{JOBS_PAGE_DEFAULT, JOBS_PAGE_MAX, JOBS_SCANNED_MAX};

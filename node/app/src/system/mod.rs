@@ -45,6 +45,7 @@ pub(crate) struct State {
     draining: AtomicBool,
     leases: leases::State,
     probes: probes::Probes,
+    unfinished_jobs: jobs::unfinished::Accounts,
     /// Locked while the statistics are computed.
     statistics: Arc<Mutex<CachedStatistics>>,
     warnings: warnings::Cache,

@@ -13,10 +13,11 @@ use crate::limits::{
 use kedge_api::routes::{ConcurrencyLimit, Route};
 use kedge_app::error::AppError;
 use kedge_model::tokens::AccountName;
+use parking_lot::Mutex;
 use std::num::NonZeroUsize;
 use std::sync::Arc;
 use std::thread::available_parallelism;
-use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 
 /// One concurrency limit. Clones share it.
@@ -32,8 +33,50 @@ pub(crate) struct Limiter {
     accounts: Arc<Shares<AccountName>>,
 }
 
-/// A permit from an account's share.
-pub(crate) type AccountPermit = Share<AccountName>;
+/// The permits of a request, which are released when the last clone is dropped.
+///
+/// Reads that have clones of one value in their extensions count as one request. A console page uses this,
+/// so that it is not refused after half of its calls.
+#[derive(Debug, Clone, Default)]
+pub struct Permits(Arc<Mutex<Held>>);
+
+#[derive(Debug, Default)]
+struct Held {
+    total: Option<OwnedSemaphorePermit>,
+    login: Option<Arc<Share<u64>>>,
+    account: Option<Share<AccountName>>,
+}
+
+impl Permits {
+    /// Acquires the permits that precede authentication. Returns the login's share, if there is a login.
+    pub(crate) fn enter(
+        &self,
+        limiter: &Limiter,
+        login: Option<u64>,
+    ) -> Result<Option<Arc<Share<u64>>>, Failure> {
+        let mut held = self.0.lock();
+        if held.total.is_none() {
+            held.total = Some(limiter.acquire()?);
+        }
+        if let Some(login) = login.filter(|_| held.login.is_none()) {
+            held.login = Some(Arc::new(limiter.acquire_as(login)?));
+        }
+
+        Ok(held.login.clone())
+    }
+
+    pub(crate) fn enter_account(
+        &self,
+        limiter: &Limiter,
+        account: &AccountName,
+    ) -> Result<(), Failure> {
+        let mut held = self.0.lock();
+        if held.account.is_none() {
+            held.account = Some(limiter.acquire_for(account)?);
+        }
+        Ok(())
+    }
+}
 
 impl Limiter {
     fn new(name: &'static str, requests_max: usize) -> Self {
@@ -55,19 +98,21 @@ impl Limiter {
     }
 
     /// Acquires a permit before the caller is known.
-    pub(crate) fn acquire(&self) -> Result<SemaphorePermit<'_>, Failure> {
-        self.permits.try_acquire().map_err(|_| Failure::Overloaded { limit: self.name })
+    fn acquire(&self) -> Result<OwnedSemaphorePermit, Failure> {
+        Arc::clone(&self.permits)
+            .try_acquire_owned()
+            .map_err(|_| Failure::Overloaded { limit: self.name })
     }
 
     /// Acquires a permit from the share of these credentials, before they are verified. Rejecting a flood
     /// must be very cheap, and authentication is the most expensive part of many requests.
-    pub(crate) fn acquire_as(&self, login: u64) -> Result<Share<u64>, Failure> {
+    fn acquire_as(&self, login: u64) -> Result<Share<u64>, Failure> {
         self.logins
             .take(&login, self.allowed(), Instant::now())
             .ok_or(Failure::App(AppError::AccountOverloaded { limit: self.name }))
     }
 
-    pub(crate) fn acquire_for(&self, account: &AccountName) -> Result<AccountPermit, Failure> {
+    fn acquire_for(&self, account: &AccountName) -> Result<Share<AccountName>, Failure> {
         self.accounts
             .take(account, self.allowed(), Instant::now())
             .ok_or(Failure::App(AppError::AccountOverloaded { limit: self.name }))
@@ -178,6 +223,22 @@ mod tests {
         };
         assert!(is_cut("list_images") && is_cut("add_image"));
         assert!(!is_cut("get_image_policy_check_by_digest"));
+    }
+
+    #[test]
+    fn requests_that_share_their_permits_count_as_one() {
+        let limiter = Limiter::new("test", 1);
+        let account = AccountName::from("one");
+        let page = Permits::default();
+
+        for call in [page.clone(), page.clone()] {
+            call.enter(&limiter, Some(1)).unwrap();
+            call.enter_account(&limiter, &account).unwrap();
+        }
+        assert!(Permits::default().enter(&limiter, Some(2)).is_err());
+
+        drop(page);
+        assert!(Permits::default().enter(&limiter, Some(2)).is_ok());
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! The checks that precede every handler: concurrency limit, state freshness, authentication,
 //! authorization and media type. They follow from the route, so no handler can omit one.
 
-use crate::frame::concurrency::{AccountPermit, Limiter};
+use crate::frame::concurrency::{Limiter, Permits};
 use crate::frame::context::{self, RequestContext, set_route, source};
 use crate::frame::errors::{ErrorBody, Failure};
 use crate::frame::{Server, handler, repeat, stale};
@@ -124,21 +124,25 @@ fn origin(route: &Route, path: String) -> Origin {
 
 async fn answer(endpoint: &Endpoint, request: Request) -> Result<Response, Failure> {
     let deadline = Instant::now() + endpoint.timeout;
+    let route = endpoint.route;
+
     // Limits come first, because authentication is the most expensive check.
-    let limiter = endpoint.limiter.as_ref();
-    let _permit = limiter.map(Limiter::acquire).transpose()?;
-    let share = match endpoint.route.access {
+    let shared = request.extensions().get::<Permits>();
+    let permits =
+        shared.filter(|_| route.limit == ConcurrencyLimit::Reads).cloned().unwrap_or_default();
+    let login = match route.access {
         Access::Open => None,
         Access::AnyUser
         | Access::InAccount(_)
         | Access::InPathAccount(_)
         | Access::InNamedAccount(_)
-        | Access::InSystem(_) => {
-            let login = endpoint.server.login_hash(request.headers());
-            limiter.map(|limiter| limiter.acquire_as(login)).transpose()?
-        }
+        | Access::InSystem(_) => Some(endpoint.server.login_hash(request.headers())),
     };
-    let route = endpoint.route;
+    let share = match &endpoint.limiter {
+        Some(limiter) => permits.enter(limiter, login)?,
+        None => None,
+    };
+
     let origin = route.is_audited.then(|| origin(route, request.uri().path().to_owned()));
     if route.access == Access::Open {
         if route.request == Body::Json {
@@ -146,8 +150,8 @@ async fn answer(endpoint: &Endpoint, request: Request) -> Result<Response, Failu
         }
         return with_deadline(deadline, origin, endpoint.handle(request).map(Ok)).await;
     }
-    let admitted = timeout_at(deadline, admit(endpoint, request)).await;
-    let (request, _permit, repeated) = admitted.map_err(|_| Failure::Timeout)??;
+    let admitted = timeout_at(deadline, admit(endpoint, request, &permits)).await;
+    let (request, repeated) = admitted.map_err(|_| Failure::Timeout)??;
     // Wait only after the confirmation, so that concurrent reads share one confirmation.
     let _turn = match &share {
         Some(share) if route.limit == ConcurrencyLimit::Reads => share.turn().await,
@@ -176,10 +180,14 @@ async fn with_deadline(
     answer.map_err(|_| Failure::Timeout)?
 }
 
-/// An admitted request, its permit from the account's share, and its idempotency key and owner.
-type Admitted = (Request, Option<AccountPermit>, Option<(Identity, String)>);
+/// An admitted request, and its idempotency key and owner.
+type Admitted = (Request, Option<(Identity, String)>);
 
-async fn admit(endpoint: &Endpoint, request: Request) -> Result<Admitted, Failure> {
+async fn admit(
+    endpoint: &Endpoint,
+    request: Request,
+    permits: &Permits,
+) -> Result<Admitted, Failure> {
     let Endpoint { server, route, limiter, .. } = endpoint;
     let (mut parts, body) = request.into_parts();
     // Reject a request without credentials before any expensive work.
@@ -203,7 +211,9 @@ async fn admit(endpoint: &Endpoint, request: Request) -> Result<Admitted, Failur
     let caller = Identity { team_route: team_permission(route), ..caller };
     context::set_login(LoginAttempt::Known(caller.user.clone(), caller.account.clone()));
     // The user's own account is charged, even if the request acts in another account.
-    let permit = limiter.as_ref().map(|limiter| limiter.acquire_for(&caller.home)).transpose()?;
+    if let Some(limiter) = limiter {
+        permits.enter_account(limiter, &caller.home)?;
+    }
     let need = need(route, &caller, &mut parts).await?;
     server.app.authorize(&caller, &need)?;
     check_media_type(route, &parts.headers)?;
@@ -211,7 +221,7 @@ async fn admit(endpoint: &Endpoint, request: Request) -> Result<Admitted, Failur
     tracing::Span::current().record("user", caller.user.as_str());
     let repeated = key.map(|key| (caller.clone(), key));
     parts.extensions.insert(caller);
-    Ok((Request::from_parts(parts, body), permit, repeated))
+    Ok((Request::from_parts(parts, body), repeated))
 }
 
 async fn identify(

@@ -5,6 +5,7 @@ use crate::page::{Content, PageError, Visit};
 use kedge_api::kedge::builds::{
     BuildSettings, GetBuildSettings, PreviewBuildSettings, PutBuildSettings,
 };
+use kedge_api::kedge::summary::ApproximateQuery;
 use minijinja::context;
 use minijinja::value::Serde;
 
@@ -25,8 +26,9 @@ pub(crate) async fn show(visit: Visit) -> Content {
     };
     let draft = visit.form().map_or_else(proposed, from_form);
 
+    let query = ApproximateQuery::default();
     let body = draft.clone();
-    let preview = match visit.client.call(PreviewBuildSettings { body }).await {
+    let preview = match visit.client.call(PreviewBuildSettings { query, body }).await {
         Ok(preview) => context! { preview => Serde(preview) },
         Err(PageError::Rejected { message, .. }) => context! { rejection => message },
         Err(error) => return Err(error),

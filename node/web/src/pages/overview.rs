@@ -13,13 +13,15 @@ use kedge_api::kedge::builds::{
 use kedge_api::kedge::cluster::GetClusterStatus;
 use kedge_api::kedge::finding_list::{FindingPage, Upgrade};
 use kedge_api::kedge::jobs::{JobState, ListJobs, ListJobsQuery};
-use kedge_api::kedge::summary::{ListDays, update_trend};
+use kedge_api::kedge::summary::{ApproximateQuery, ListDays, update_trend};
 use kedge_api::kedge::teams::ListTeams;
 use kedge_api::kedge::waivers::{ListWaivers, ListWaiversQuery, WaiverStatus};
 use kedge_api::kedge::workloads::{ListWorkloads, ListWorkloadsQuery};
 use minijinja::value::Serde;
 use minijinja::{Value, context};
 
+/// For the weekly changes and the offer to supersede builds, which read the whole account.
+const APPROXIMATE: ApproximateQuery = ApproximateQuery { approximate: Some(true) };
 const EXPLOITED_ROWS: &str = "3";
 const REVIEW_ROWS: usize = 3;
 const TEAM_ROWS: &str = "6";
@@ -48,7 +50,8 @@ fn top_upgrades(page: &FindingPage) -> Vec<Value> {
 /// Loads the chart and the change of critical and high findings since last week. `all` has the
 /// findings that the visitor may see, without a filter.
 async fn trend(visit: &Visit, all: &FindingPage) -> Content {
-    let (list, permissions) = join!(visit.client.call(ListDays {}), Permissions::load(visit));
+    let days = visit.client.call(ListDays { query: APPROXIMATE });
+    let (list, permissions) = join!(days, Permissions::load(visit));
     let permissions = permissions?;
     let list = if_allowed(list)?;
     let changes = list.as_ref().and_then(|it| it.changes).filter(|it| it.full_week);
@@ -73,7 +76,8 @@ async fn superseding_offer(visit: &Visit) -> Option<BuildPreview> {
     Permissions::load(visit).await.ok().filter(|it| it.has_in_account("updatePolicy"))?;
 
     let body = BuildSettings { supersede: true, ..settings };
-    visit.client.call(PreviewBuildSettings { body }).await.ok().filter(|it| it.image_count > 0)
+    let preview = visit.client.call(PreviewBuildSettings { query: APPROXIMATE, body }).await;
+    preview.ok().filter(|it| it.image_count > 0)
 }
 
 /// Loads the state of the deployment and the waivers and settings that need attention.

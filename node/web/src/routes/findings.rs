@@ -12,6 +12,7 @@ pub(super) const PARTIALS: &[Template] = &[
     template!("finding_parts.html"),
     template!("parts.html"),
     template!("refused.html"),
+    template!("no_quorum.html"),
     template!("table.html"),
     template!("waiver_parts.html"),
 ];

@@ -8,6 +8,7 @@ use crate::findings::{teams, waivers};
 use crate::handler::{read_query, unknown};
 use crate::identity::{Identity, forbidden};
 use crate::limits::ECHO_CHARS_MAX;
+use crate::limits::EXACT_IMAGES_MAX;
 use crate::runtime::inventory::running::{images_running_in, placement};
 use kedge_actors::estate::finding_list::{
     AssetFilter, AssetKind, FindingFilter, FindingQuery, Grouping, Origin, RowOrder, State,
@@ -18,6 +19,7 @@ use kedge_api::kedge::finding_list as api;
 use kedge_api::kedge::finding_list::{
     ALL_STATES, FINDING_PAGE_DEFAULT, FINDING_PAGE_MAX, ListFindingsQuery,
 };
+use kedge_api::kedge::summary::ApproximateQuery;
 use kedge_api::query::parse_list;
 use kedge_artifact::advisory::SeverityRank;
 use kedge_artifact::digest::Digest;
@@ -69,6 +71,13 @@ impl Reader {
         self.assets.visible_teams.is_none()
             && !self.assets.images_only
             && self.allow(cx, Permission::ListRuntimeInventories).is_ok()
+    }
+
+    /// Returns true if the reader accepts the last result for the whole account, and may see it.
+    pub(crate) fn may_approximate(&self, cx: &Context, query: ApproximateQuery) -> bool {
+        query.approximate == Some(true)
+            && self.sees_all_assets(cx)
+            && cx.system().estate().image_count(&self.account) > EXACT_IMAGES_MAX
     }
 
     /// Requires a permission for all assets that the reader may see.

@@ -6,6 +6,7 @@ use crate::Context;
 use crate::error::AppError;
 use crate::identity::Identity;
 use crate::limits::{INVENTORY_CURRENT_MS, RUNNING_COUNTS_EXACT_MAX, RUNNING_COUNTS_TTL};
+use crate::reuse::{Computed, Freshness};
 use crate::runtime::inventory;
 use kedge_actors::estate::finding_list::{Namespace, Namespaces};
 use kedge_actors::reports::NotAdded;
@@ -20,10 +21,11 @@ use kedge_model::permission::Permission;
 use kedge_model::tokens::AccountName;
 use kedge_state::row::StateError;
 use kedge_state::{image, inventory as state};
+use kedge_storage::keyspaces::Keyspace;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
-use tokio::time::Instant;
+use std::time::Duration;
 
 /// A reported image and the contexts that run it.
 #[derive(Debug, Clone)]
@@ -163,18 +165,41 @@ pub(crate) type Placement = (Arc<ContainerCounts>, Arc<Namespaces>);
 #[derive(Clone)]
 pub(super) struct CachedPlacement {
     placement: Placement,
-    computed_at: Instant,
-    /// The last log entry that was applied before the computation.
-    log_index: Option<u64>,
+    /// The revisions before the computation, and the time after it.
+    inputs: Inputs,
     container_count: usize,
     lost_report_count: usize,
 }
 
-impl CachedPlacement {
-    /// Any write may change the placement. Only a large inventory is too slow to recompute then.
-    fn is_usable_at(&self, log_index: Option<u64>) -> bool {
-        self.computed_at.elapsed() < RUNNING_COUNTS_TTL
-            && (self.log_index == log_index || self.container_count > RUNNING_COUNTS_EXACT_MAX)
+/// What a placement depends on.
+#[derive(Clone, Copy)]
+struct Inputs {
+    /// Each is `None` during a write.
+    revisions: [Option<u64>; 3],
+    now: Timestamp,
+}
+
+impl Inputs {
+    fn read(cx: &Context) -> Self {
+        let keyspaces = [Keyspace::Inventories, Keyspace::Images, Keyspace::Tags];
+        Self { revisions: keyspaces.map(|it| cx.handle().revision(it)), now: cx.now() }
+    }
+
+    /// Only a large inventory is too slow to recompute after each change.
+    fn freshness(&self, last: &Computed<CachedPlacement>) -> Freshness {
+        let CachedPlacement { inputs, container_count, .. } = &last.value;
+        let is_unchanged = inputs.revisions == self.revisions && !self.revisions.contains(&None);
+        let is_large = *container_count > RUNNING_COUNTS_EXACT_MAX;
+
+        // Reports expire by the clock, which can jump.
+        let age = last.age().max(Duration::from_millis(self.now.0.abs_diff(inputs.now.0)));
+        if age >= RUNNING_COUNTS_TTL || !(is_unchanged || is_large) {
+            Freshness::Expired
+        } else if is_large && age >= RUNNING_COUNTS_TTL / 2 {
+            Freshness::Due
+        } else {
+            Freshness::Current
+        }
     }
 }
 
@@ -202,13 +227,20 @@ async fn cached_placement(
     cx: &Context,
     account: &AccountName,
 ) -> Result<CachedPlacement, AppError> {
-    let cache = &cx.runtime.inventories.counts;
     let key = cx.account_key(account)?;
-    let log_index = cx.handle().state_digest().map(|(index, _)| index);
-    if let Some(cached) = cache.get(&key).filter(|cached| cached.is_usable_at(log_index)) {
-        return Ok(cached);
-    }
+    let inputs = Inputs::read(cx);
 
+    let context = cx.clone();
+    let account = account.clone();
+    let computation = Box::pin(async move { compute_placement(&context, &account).await });
+    cx.runtime.inventories.counts.get(&key, |last| inputs.freshness(last), computation).await
+}
+
+async fn compute_placement(
+    cx: &Context,
+    account: &AccountName,
+) -> Result<CachedPlacement, AppError> {
+    let inputs = Inputs::read(cx);
     let current = inventory::load_current_contexts(cx, account).await?;
     match cx.system().watches().running_references(account).await {
         Err(fault) if !fault.is_lost_document() => return Err(fault.into()),
@@ -241,15 +273,13 @@ async fn cached_placement(
     }
 
     let placement = (Arc::new(counts), Arc::new(namespaces));
-    let cached = CachedPlacement {
+    let inputs = Inputs { now: cx.now(), ..inputs };
+    Ok(CachedPlacement {
         placement,
-        computed_at: Instant::now(),
-        log_index,
+        inputs,
         container_count,
         lost_report_count: current.lost_count,
-    };
-    cache.insert(key, cached.clone());
-    Ok(cached)
+    })
 }
 
 /// Returns the account's images that run in a cluster or namespace. Does not check permissions.

@@ -77,7 +77,15 @@ async fn list_jobs(
 ) -> Result<JobList, AppError> {
     let account = caller.account.clone();
     let filter = JobFilter::parse(query)?;
+    let unfinished = cx.monitoring.unfinished_jobs.of(&cx.account_key(&account)?);
+
     let page = cx.read_blocking(move |handle| {
+        if filter.state.is_some_and(|state| state != model::JobState::Done) {
+            let mut unfinished = unfinished.lock();
+            unfinished.update(handle, &account)?;
+            return filter.page(|before| unfinished.older_than(handle, before));
+        }
+
         filter.page(|before| {
             handle.read(|view| kedge_state::job::of_account(view, &account, before, JOBS_PAGE_MAX))
         })

@@ -1,0 +1,178 @@
+//! Results that are too expensive to compute for each request. Concurrent requests for an account share one
+//! computation, and a result that is getting old is replaced in the background.
+
+use crate::error::AppError;
+use crate::limits::{
+    ACCOUNTS_COUNTED_MAX, APPROXIMATE_AGE_MAX, APPROXIMATE_AGE_MIN, APPROXIMATE_PAUSE_FACTOR,
+};
+use futures::future::BoxFuture;
+use kedge_state::account::AccountKey;
+use quick_cache::sync::Cache;
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::Instant;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Freshness {
+    Current,
+    /// The result is returned, and is computed again in the background.
+    Due,
+    Expired,
+}
+
+#[derive(Clone)]
+pub(crate) struct Computed<V> {
+    pub(crate) value: V,
+    finished_at: Instant,
+    cost: Duration,
+}
+
+impl<V> Computed<V> {
+    pub(crate) fn age(&self) -> Duration {
+        self.finished_at.elapsed()
+    }
+
+    /// For a caller that accepts an approximate result. An expensive one is replaced less often.
+    pub(crate) fn approximate_freshness(&self) -> Freshness {
+        if self.age() >= APPROXIMATE_AGE_MAX {
+            Freshness::Expired
+        } else if self.age() >= (self.cost * APPROXIMATE_PAUSE_FACTOR).max(APPROXIMATE_AGE_MIN) {
+            Freshness::Due
+        } else {
+            Freshness::Current
+        }
+    }
+}
+
+type Computation<V> = BoxFuture<'static, Result<V, AppError>>;
+
+struct Slot<V> {
+    last: parking_lot::Mutex<Option<Computed<V>>>,
+    /// Held during a computation.
+    turn: Arc<tokio::sync::Mutex<()>>,
+}
+
+impl<V: Clone + Send + 'static> Slot<V> {
+    fn new() -> Self {
+        Self { last: parking_lot::Mutex::new(None), turn: Arc::default() }
+    }
+
+    fn usable(&self, freshness: impl Fn(&Computed<V>) -> Freshness) -> Option<(V, Freshness)> {
+        let last = self.last.lock();
+        let judged = last.as_ref().map(|last| (last.value.clone(), freshness(last)));
+
+        judged.filter(|(_, freshness)| *freshness != Freshness::Expired)
+    }
+
+    async fn compute(&self, computation: Computation<V>) -> Result<V, AppError> {
+        let started = Instant::now();
+        let value = computation.await;
+
+        // After a failure, the next request must get the error instead of an earlier result.
+        *self.last.lock() = value.as_ref().ok().map(|value| Computed {
+            value: value.clone(),
+            finished_at: Instant::now(),
+            cost: started.elapsed(),
+        });
+        value
+    }
+
+    fn compute_in_background(self: Arc<Self>, computation: Computation<V>) {
+        let Ok(turn) = Arc::clone(&self.turn).try_lock_owned() else { return };
+
+        kedge_task::spawn(async move {
+            drop(self.compute(computation).await);
+            drop(turn);
+        });
+    }
+}
+
+/// One result for each account.
+pub(crate) struct Reused<V, K = AccountKey>(Cache<K, Arc<Slot<V>>>);
+
+impl<V, K: Eq + std::hash::Hash> Default for Reused<V, K> {
+    fn default() -> Self {
+        Self(Cache::new(ACCOUNTS_COUNTED_MAX))
+    }
+}
+
+impl<V: Clone + Send + 'static, K: Clone + Eq + std::hash::Hash> Reused<V, K> {
+    /// Returns the account's last result unless it has expired. The computation must not depend on the
+    /// caller's permissions.
+    pub(crate) async fn get(
+        &self,
+        account: &K,
+        freshness: impl Fn(&Computed<V>) -> Freshness,
+        computation: Computation<V>,
+    ) -> Result<V, AppError> {
+        let Ok(slot) =
+            self.0.get_or_insert_with(account, || Ok::<_, Infallible>(Arc::new(Slot::new())));
+
+        if let Some((value, freshness)) = slot.usable(&freshness) {
+            if freshness == Freshness::Due {
+                slot.compute_in_background(computation);
+            }
+            return Ok(value);
+        }
+
+        // Another request may compute a usable result meanwhile.
+        let _turn = slot.turn.lock().await;
+        match slot.usable(&freshness) {
+            Some((value, _)) => Ok(value),
+            None => slot.compute(computation).await,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use futures::FutureExt as _;
+    use tokio::sync::oneshot;
+
+    fn result(value: u32) -> Computation<u32> {
+        std::future::ready(Ok(value)).boxed()
+    }
+
+    #[tokio::test]
+    async fn concurrent_requests_for_an_account_share_one_computation() {
+        let reused = Reused::<u32, &str>::default();
+        let (finish, finished) = oneshot::channel();
+        let slow = async move { Ok(finished.await.unwrap()) }.boxed();
+
+        let other_account = async {
+            let value = reused.get(&"b", |_| Freshness::Current, result(3)).await;
+            finish.send(1).unwrap();
+            value
+        };
+        let values = futures::try_join!(
+            reused.get(&"a", |_| Freshness::Current, slow),
+            reused.get(&"a", |_| Freshness::Current, result(2)),
+            other_account,
+        );
+        assert_eq!(values.unwrap(), (1, 1, 3));
+    }
+
+    #[tokio::test]
+    async fn a_due_result_is_returned_and_then_replaced() {
+        let reused = Reused::<u32, &str>::default();
+        reused.get(&"a", |_| Freshness::Current, result(1)).await.unwrap();
+        assert_eq!(reused.get(&"a", |_| Freshness::Due, result(2)).await.unwrap(), 1);
+
+        let only_the_second = |last: &Computed<u32>| {
+            if last.value == 2 { Freshness::Current } else { Freshness::Expired }
+        };
+        assert_eq!(reused.get(&"a", only_the_second, result(3)).await.unwrap(), 2);
+    }
+
+    #[tokio::test]
+    async fn a_failure_discards_the_earlier_result() {
+        let reused = Reused::<u32, &str>::default();
+        reused.get(&"a", |_| Freshness::Current, result(1)).await.unwrap();
+
+        let failure = std::future::ready(Err(AppError::invalid("on purpose"))).boxed();
+        assert!(reused.get(&"a", |_| Freshness::Expired, failure).await.is_err());
+        assert_eq!(reused.get(&"a", |_| Freshness::Current, result(2)).await.unwrap(), 2);
+    }
+}
