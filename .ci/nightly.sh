@@ -87,6 +87,7 @@ for_each_part() { # FUNCTION
   $part peers packages /usr/bin/etcd dist benchmarks/peers.sh
   $part scale packages 'initdb python3' \
     dist benchmarks/estate_day.py "$dir/bin" --images "${IMAGES:-3000}" --memory-cap-mib 2048
+  $part rush packages python3 dist benchmarks/estate_rush.py "$dir/bin" --images "${IMAGES:-3000}"
   $part images '' 'root debootstrap npm python3-pip' with_test_programs benchmarks/images/build.sh "$dir/images"
   $part kill 'packages images' "$registry" dist benchmarks/kill.sh "$dir/images/oci/app" "${ROUNDS:-200}"
   $part sbom 'packages images' "$registry /usr/bin/time python3-venv" \

@@ -5,7 +5,7 @@ import datetime
 import json
 import threading
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Any, NamedTuple
 
 from estate_client import Client, wait_until
@@ -27,10 +27,10 @@ def running_images(image_count: int) -> range:
     return range(0, image_count, RUNNING_STRIDE)
 
 
-def inventory(registry: str, image_count: int) -> dict[str, Any]:
+def inventory(registry: str, running: Sequence[int]) -> dict[str, Any]:
     """Returns the body for `POST /v2/kubernetes-inventory`, without its timestamp."""
     pods, containers = [], []
-    for number in running_images(image_count):
+    for number in running:
         reference = {"image_tag": f"{registry}/{repository(number)}:1", "image_digest": image(number).digest}
         for replica in range(REPLICAS):
             name = f"app-{number:06}-7d9f8c6b5-x2k4{'bcdf'[replica]}"
@@ -48,11 +48,15 @@ def inventory(registry: str, image_count: int) -> dict[str, Any]:
 
 
 def report_inventory(client: Client, registry: str, image_count: int) -> None:
-    report = inventory(registry, image_count) | {"timestamp": datetime.datetime.now(datetime.UTC).isoformat()}
+    send_inventory(client, registry, running_images(image_count))
+
+
+def send_inventory(client: Client, registry: str, running: Sequence[int]) -> None:
+    report = inventory(registry, running) | {"timestamp": datetime.datetime.now(datetime.UTC).isoformat()}
     client.call("POST", "/v2/kubernetes-inventory", report)
 
-    path, expected = "/kedge/v1/assets?running=true&limit=1", len(running_images(image_count))
-    wait_until("the workloads are listed", lambda: client.get(path)["row_count"] == expected, 120)
+    path = "/kedge/v1/assets?running=true&limit=1"
+    wait_until("the workloads are listed", lambda: client.get(path)["row_count"] == len(running), 120)
 
 
 def admission_review(registry: str, number: int) -> dict[str, object]:
