@@ -60,9 +60,9 @@ impl<V: Clone + Send + 'static> Slot<V> {
 
     fn usable(&self, freshness: impl Fn(&Computed<V>) -> Freshness) -> Option<(V, Freshness)> {
         let last = self.last.lock();
-        let judged = last.as_ref().map(|last| (last.value.clone(), freshness(last)));
+        let result = last.as_ref().map(|last| (last.value.clone(), freshness(last)));
 
-        judged.filter(|(_, freshness)| *freshness != Freshness::Expired)
+        result.filter(|(_, freshness)| *freshness != Freshness::Expired)
     }
 
     async fn compute(&self, computation: Computation<V>) -> Result<V, AppError> {

@@ -146,7 +146,7 @@ async fn after_a_downtime_the_changes_name_their_real_beginning() {
     fixture.add_image("shop/web", &python_image(&[DJANGO])).await;
     admin.until("/v2/status", |_| baseline().is_some()).await;
     let stopped_at = baseline().unwrap().at;
-    fixture.add_image("data/etl", &python_image(&[DJANGO])).await;
+    fixture.add_image("data/etl", &python_image(&[DJANGO, REQUESTS])).await;
     clock.add_ms(16 * DAY_MS);
 
     let report = admin.until(REPORT, |report| report["changes"]["closing"] == 2).await;

@@ -247,11 +247,17 @@ fn a_review_is_not_sent_again_to_the_endpoint_of_its_team() {
 
 /// Returns a cluster with a chat endpoint and a plain webhook, which group their messages by cause.
 fn chat_and_hook(level: u32) -> World {
+    templated_chat_and_hook(level, "")
+}
+
+fn templated_chat_and_hook(level: u32, template: &str) -> World {
     let mut world = world(level, Rhythm::Cause, "none");
     let plain = Target::Webhook { url: String::new(), user: String::new(), preset: Preset::Plain };
     let hook = Endpoint { target: plain, ..target("hook", Rhythm::Cause, selector("user.*")) };
+    let mut chat = target("chat", Rhythm::Cause, selector("user.*"));
+    chat.body_template = template.into();
 
-    for mut endpoint in [hook, target("chat", Rhythm::Cause, selector("user.*"))] {
+    for mut endpoint in [hook, chat] {
         endpoint.selectors = vec![selector("user.alert.*"), selector("user.checks.*")];
         world.ok(user("ann", "acme"), put(endpoint));
     }
@@ -331,18 +337,12 @@ fn a_feed_update_that_blocks_an_image_is_one_chat_message_in_any_order() {
     }
 }
 
-fn set_chat_template(world: &mut World) {
-    let mut chat = target("chat", Rhythm::Cause, selector("user.alert.*"));
-    chat.selectors.push(selector("user.checks.*"));
-    chat.body_template = "{{ topics[0].title }}".into();
-    world.ok(user("ann", "acme"), put(chat));
-}
+const TEMPLATE: &str = "{{ topics[0].title }}";
 
 #[test]
 fn a_custom_template_gets_one_message_for_each_topic_of_a_change() {
     for (level, message_count) in [(24, 1), (25, 4)] {
-        let mut world = chat_and_hook(level);
-        set_chat_template(&mut world);
+        let mut world = templated_chat_and_hook(level, TEMPLATE);
 
         let job = start_refresh(&mut world);
         continue_refresh(&mut world, &job, Some("a"));
@@ -356,8 +356,7 @@ fn a_custom_template_gets_one_message_for_each_topic_of_a_change() {
 
 #[test]
 fn a_custom_template_gets_one_topic_in_each_message_after_an_upgrade() {
-    let mut world = chat_and_hook(22);
-    set_chat_template(&mut world);
+    let mut world = templated_chat_and_hook(22, TEMPLATE);
     world.now = world.now.plus_ms(DAY_MS);
     world.raise_to(25);
 

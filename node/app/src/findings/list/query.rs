@@ -75,7 +75,9 @@ impl Reader {
 
     /// Returns true if the reader accepts the last result for the whole account, and may see it.
     pub(crate) fn may_approximate(&self, cx: &Context, query: ApproximateQuery) -> bool {
-        query.approximate == Some(true)
+        let ApproximateQuery { approximate } = query;
+
+        approximate == Some(true)
             && self.sees_all_assets(cx)
             && cx.system().estate().image_count(&self.account) > EXACT_IMAGES_MAX
     }
