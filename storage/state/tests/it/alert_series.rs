@@ -358,7 +358,9 @@ fn a_custom_template_gets_one_message_for_each_topic_of_a_change() {
 fn a_custom_template_gets_one_topic_in_each_message_after_an_upgrade() {
     let mut world = templated_chat_and_hook(22, TEMPLATE);
     world.now = world.now.plus_ms(DAY_MS);
-    world.raise_to(25);
+    for level in 23..=25 {
+        world.raise_to(level);
+    }
 
     block(&mut world, "a");
     notify_team(&mut world, "shop", "shop@1");
