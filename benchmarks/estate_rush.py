@@ -48,8 +48,9 @@ PAUSE_S = 10
 # More than the pipelines add in the longest run.
 NEW_IMAGES_MAX = 10_000
 QUIET_ROUNDS = 9
-# A node is idle if it uses less of a core for `IDLE_S`.
+# A node is idle if it uses less of a core for `IDLE_S`. Each account has periodic tasks.
 IDLE_CORES = 0.07
+IDLE_CORES_PER_ACCOUNT = 0.001
 IDLE_S = 3
 INCIDENT_POLL_S = 0.5
 # The numbers of images, nodes and accounts.
@@ -110,10 +111,12 @@ class Rush:
         return sum(cpu_seconds(node.pid()) for node in self.nodes)
 
     def wait_until_idle(self) -> None:
+        idle_cores = (IDLE_CORES + IDLE_CORES_PER_ACCOUNT * len(self.accounts)) * len(self.nodes)
+
         def is_idle() -> bool:
             before = self.cpu_s()
             time.sleep(IDLE_S)
-            return self.cpu_s() - before < IDLE_S * IDLE_CORES * len(self.nodes)
+            return self.cpu_s() - before < IDLE_S * idle_cores
 
         wait_until("the nodes are idle", is_idle)
 
@@ -157,7 +160,9 @@ class Rush:
             list(pool.map(add_share, range(ADDERS)))
         self.wait_until_idle()
         self.record("Load: CPU time per image", (self.cpu_s() - before) * 1000 / self.image_count, "ms")
+        self.send_inventories()
 
+    def send_inventories(self) -> None:
         for account in self.accounts:
             workloads.send_inventory(self.client(account), self.registry, self.running_of(account))
         self.wait_until_idle()

@@ -53,7 +53,8 @@ class Person:
     """A user with a console session."""
 
     def __init__(self, urls: Sequence[str], account: str, username: str) -> None:
-        self.urls = urls
+        # Release 0.20 may refuse a new user's sign-in on another node.
+        self.urls = urls[:1]
         self.cookie = ""
 
         user = {"username": username, "password": os.environ["KEDGE_ADMIN_PASSWORD"]}
@@ -61,6 +62,7 @@ class Person:
 
         cookies = self.send("POST", "/sign-in", urllib.parse.urlencode(user), 303)
         self.cookie = "; ".join(cookie.split(";")[0] for cookie in cookies)
+        self.urls = urls
 
     def send(self, method: str, path: str, form: str | None, expected_status: int) -> list[str]:
         """Returns the cookies that the response sets."""

@@ -184,6 +184,8 @@ pub const SEARCH_MATCHING_TIMEOUT: Duration = Duration::from_secs(20);
 pub const INDEX_BACKLOG_MAX: usize = 1_000;
 /// How long background matching keeps an account's findings locked before it lets queries run.
 pub const MATCHING_TURN: Duration = Duration::from_millis(500);
+/// For how long after a query background work on the same table leaves gaps for further queries.
+pub const TABLE_IN_USE: Duration = Duration::from_secs(1);
 /// For how long after the start of a feed update queries wait for it. They then answer from the
 /// previous generation.
 pub const FEED_UPDATE_WAIT: Duration = Duration::from_secs(2);
@@ -490,6 +492,16 @@ pub const VEX_MEMORY_BYTES: std::ops::RangeInclusive<u64> = 256 << 20..=1 << 30;
 /// Real documents need up to five times their size, and growing lists reserve twice the memory that
 /// they use.
 pub const VEX_MEMORY_FACTOR: u64 = 16;
+
+/// Memory that is reserved in the container to parse an SBOM or a VEX document: the lower bound plus
+/// [`PARSE_MEMORY_FACTOR`] times the size of the document, but no more than the upper bound.
+pub const PARSE_RESERVED_BYTES: std::ops::RangeInclusive<u64> = 16 << 20..=1 << 30;
+
+/// The child holds the document, its parsed form and the result, and the node then decodes the result.
+pub const PARSE_MEMORY_FACTOR: u64 = 6;
+
+/// Free memory that a feed sync waits for before it starts. It needs about as much at full size.
+pub const SYNC_MEMORY_BYTES: u64 = 640 << 20;
 
 /// Labels per image that filters and team rules can use. Base images add a few dozen.
 pub const LABELS_MAX: usize = 200;

@@ -6,9 +6,10 @@ use crate::limits::CHILD_MEMORY_MIB;
 use crate::registries::options::RegistryOptions;
 use kedge_egress::ProxyVariables;
 use kedge_fetch::bundle::PublicKey;
+use kedge_source::ContainerMemory;
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// Settings for a node's background work. Field names are the keys in the configuration file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -95,6 +96,9 @@ pub struct IsolationOptions {
     /// binary sets it. If unset, as in tests, layers are read in the node process.
     #[serde(skip)]
     pub program: Option<PathBuf>,
+    /// The memory that this process shares with its children. The binary sets it.
+    #[serde(skip)]
+    pub container: ContainerMemory,
 }
 
 impl Default for IsolationOptions {
@@ -106,11 +110,17 @@ impl Default for IsolationOptions {
             cpu_s: budget.cpu_seconds,
             sbom_memory_mib: crate::limits::SBOM_MEMORY_MIB,
             program: None,
+            container: ContainerMemory::default(),
         }
     }
 }
 
 impl IsolationOptions {
+    /// Reads the memory limit of this process. `root` is the directory that contains `proc` and `sys`.
+    pub fn detect_memory_limit(&mut self, root: &Path) {
+        self.container = ContainerMemory::detect(root);
+    }
+
     /// Returns how to start a child process, or `None` if layers are read in the node process.
     #[must_use]
     pub fn isolation(&self) -> Option<kedge_source::Isolation> {
@@ -122,6 +132,7 @@ impl IsolationOptions {
                 memory_bytes: self.memory_mib << 20,
                 cpu_seconds: self.cpu_s,
             },
+            container: self.container.clone(),
         })
     }
 }

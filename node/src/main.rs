@@ -15,12 +15,17 @@ use kedge_actors::runtime::sandboxed;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
 
 /// Uses a third less CPU than the system allocator for the many small allocations on the write path
 /// (docs/decisions/010-write-path.md).
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
+/// The allocator keeps several megabytes for each thread, and returns them only when the thread ends. Tokio
+/// uses its blocking threads in turn, so with a longer time, all threads of a burst would stay for good.
+const IDLE_THREAD_LIFETIME: Duration = Duration::from_millis(40);
 
 /// Exit code for invalid settings or arguments (BSD's `EX_USAGE`).
 const EXIT_USAGE: u8 = 64;
@@ -230,6 +235,7 @@ fn main() -> ExitCode {
 /// Sets the options in which a real node differs from a node in a test.
 fn for_this_process(mut config: Config) -> Config {
     config.work.isolation.program = Some(procfs::program());
+    config.work.isolation.detect_memory_limit(Path::new("/"));
     config.work.registries.addresses.public = true;
     config
 }
@@ -343,7 +349,8 @@ fn run(
     // only once in a dozen or more turns. Under a flood of rejected requests, accepted requests
     // would then wait in the queue for seconds.
     let mut runtime = tokio::runtime::Builder::new_multi_thread();
-    let runtime = runtime.global_queue_interval(2).enable_all().build()?;
+    runtime.global_queue_interval(2).thread_keep_alive(IDLE_THREAD_LIFETIME);
+    let runtime = runtime.enable_all().build()?;
     let outcome = runtime.block_on(async {
         match verb {
             NodeCommand::Up(_) => up(config, given, manager).await,

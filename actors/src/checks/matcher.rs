@@ -374,7 +374,7 @@ impl Matcher {
     }
 
     /// Returns the generation's row cache, which is shared between SBOMs.
-    fn row_cache(&self, dataset: Option<&Dataset>) -> Arc<AdvisoryCache> {
+    pub(crate) fn row_cache(&self, dataset: Option<&Dataset>) -> Arc<AdvisoryCache> {
         let Some(dataset) = dataset else { return Arc::default() };
         let generation = &dataset.manifest().generation;
         let mut row_caches = self.row_caches.lock();

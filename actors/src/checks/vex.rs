@@ -12,7 +12,7 @@ use crate::limits::{
 };
 use crate::options::IsolationOptions;
 use crate::runtime::fault::Fault;
-use crate::runtime::sandboxed::Function;
+use crate::runtime::sandboxed::{Function, node_fault, reserve_for};
 use crate::runtime::shared::{Shared, blocking, free};
 use kedge_artifact::attestation::Kind;
 use kedge_artifact::digest::Digest;
@@ -329,6 +329,8 @@ impl VexCache {
             return Ok(kept);
         }
         let bytes = shared.get_blob(document).await?;
+        let _reserved = reserve_for(&shared.options.isolation, &bytes).await;
+
         let cache = shared.cache.clone();
         let read = move || {
             let index = build_index(&bytes)?;
@@ -359,6 +361,8 @@ impl VexCache {
         let _turn = self.reading.lock().await;
         let cache = shared.cache.clone();
         let options = shared.options.isolation.clone();
+        let _reserved = reserve_for(&options, &bytes).await;
+
         let read = move || {
             let output = index_sandboxed(Function::IndexVex, &options, &bytes)?;
             let index = decode_index(output).map_err(AddError::Document)?;
@@ -455,7 +459,7 @@ fn index_sandboxed(
     function.call(options, budget, document).map_err(|error| match error {
         CallError::Memory => too_large("memory"),
         CallError::Cpu => too_large("CPU time"),
-        CallError::Process(_) => Fault::transient("internal", 500, format!("vex: {error}")).into(),
+        CallError::ContainerFull { .. } | CallError::Process(_) => node_fault("vex", &error).into(),
     })
 }
 

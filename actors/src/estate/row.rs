@@ -179,12 +179,12 @@ pub(crate) fn unread_ids(sbom: &Sbom) -> BTreeSet<u64> {
 /// Returns the term for a package name. It is normalized, because users and feeds write both
 /// `Zope.Interface` and `zope-interface`.
 pub(crate) fn name_term(name: &str) -> String {
-    format!("{NAME}{}", normalize_name(name))
+    with_prefix(NAME, name)
 }
 
 /// Returns the term for an OS package that owns other packages.
 pub(crate) fn owner_term(name: &str) -> String {
-    format!("{OWNER}{}", normalize_name(name))
+    with_prefix(OWNER, name)
 }
 
 /// Returns the term for the documents with a license.
@@ -213,12 +213,24 @@ pub(crate) fn has_license(own: &str, wanted: &str) -> bool {
 }
 
 pub(crate) fn normalize_name(name: &str) -> String {
-    let mut text = String::with_capacity(name.len());
+    with_prefix("", name)
+}
+
+/// Returns the normalized name after a prefix.
+fn with_prefix(prefix: &str, name: &str) -> String {
+    let mut text = String::with_capacity(prefix.len() + name.len());
+    text.push_str(prefix);
+
     for part in name.split(['-', '_', '.']).filter(|part| !part.is_empty()) {
-        if !text.is_empty() {
+        if text.len() > prefix.len() {
             text.push('-');
         }
-        text.extend(part.chars().flat_map(char::to_lowercase));
+
+        if part.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit()) {
+            text.push_str(part);
+        } else {
+            text.extend(part.chars().flat_map(char::to_lowercase));
+        }
     }
     text
 }
@@ -270,7 +282,9 @@ pub(crate) fn entries(sbom: &Sbom) -> Result<Vec<Entry>, CodecError> {
 /// Returns the terms for all names by which users and feeds refer to a package.
 fn terms(package: &Package, term: fn(&str) -> String) -> Vec<String> {
     let names = kedge_matcher::names(package);
-    names.iter().map(String::as_str).chain(names_of(package)).map(term).collect()
+    let others = names_of(package).filter(|name| !names.contains(*name));
+
+    names.iter().map(String::as_str).chain(others).map(term).collect()
 }
 
 fn system(sbom: &Sbom) -> System {

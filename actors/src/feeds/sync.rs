@@ -3,7 +3,7 @@
 use super::fitness::{Candidate, rejection_reason};
 use super::{Feeds, driver};
 use crate::estate::Estate;
-use crate::limits::{SYNC_COOLDOWN, SYNC_DEADLINE, SYNC_REPORT_INTERVAL};
+use crate::limits::{SYNC_COOLDOWN, SYNC_DEADLINE, SYNC_MEMORY_BYTES, SYNC_REPORT_INTERVAL};
 use crate::runtime::fault::Fault;
 use crate::runtime::pool::{JobError, Work};
 use crate::runtime::shared::blocking;
@@ -46,6 +46,11 @@ impl Work for SyncFeeds {
                 return Err(Fault::permanent("internal", 500, "the job is not a feed sync").into());
             }
         };
+
+        // A sync can take hours, and analyses must not wait that long. They see its memory as used.
+        let container = &self.0.shared.options.isolation.container;
+        drop(container.reserve(SYNC_MEMORY_BYTES).await);
+
         Ok(self.0.sync(&job, drivers, force, &self.1).await?)
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::analyzers::stalls::{Activity, Origin, Stalls};
 use crate::images::layers::Layers;
-use crate::images::pipeline::{Pipeline, unusable};
+use crate::images::pipeline::{Pipeline, admission, unusable};
 use crate::images::progress;
 use crate::images::results::Results;
 use crate::images::stacks::{self, Stacks};
@@ -24,7 +24,7 @@ use kedge_model::limits::JOB_ATTEMPTS_MAX;
 use kedge_model::tokens::AccountName;
 use kedge_policy::PolicyDocument;
 use kedge_source::isolate::Sandbox;
-use kedge_source::{Admission, PreparedTarget, RegistrySource};
+use kedge_source::{PreparedTarget, RegistrySource};
 use kedge_state::{account, image, policy, schedule};
 use std::sync::Arc;
 use std::time::Duration;
@@ -41,8 +41,12 @@ pub fn run_child() -> std::process::ExitCode {
     kedge_source::isolate::child::run()
 }
 
-/// Logs how this process is isolated from malicious layers.
+/// Logs how this process is isolated from malicious layers, and its memory limit.
 pub(crate) async fn log_isolation(options: Options) {
+    if let Some(bytes) = options.isolation.container.limit_bytes() {
+        tracing::info!(limit_mib = bytes >> 20, "work is queued to stay within the memory limit");
+    }
+
     if !options.analyze {
         tracing::info!("this node neither analyzes nor re-analyzes images: work.analyze is false");
         return;
@@ -86,7 +90,7 @@ pub struct Analyzer {
 impl Analyzer {
     #[must_use]
     pub fn new(shared: Arc<Shared>, results: Arc<Results>) -> Self {
-        let admission = Admission::new(shared.options.analyzer_memory_mib << 20);
+        let admission = admission(&shared.options);
         let classifiers = shared.options.analyzers.classifiers.read().map_err(unusable);
         let pipeline = classifiers.and_then(|it| Pipeline::new(&shared.options, it, admission));
         Self {

@@ -9,7 +9,7 @@ use crate::limits::{
 };
 use crate::options::IsolationOptions;
 use crate::runtime::fault::Fault;
-use crate::runtime::sandboxed::Function;
+use crate::runtime::sandboxed::{Function, node_fault, reserve_for};
 use crate::runtime::shared::{Shared, blocking};
 use kedge_artifact::digest::Digest;
 use kedge_artifact::extras::{AnalyzerState, Extras, State, analyzer};
@@ -104,7 +104,7 @@ pub(super) fn parse(
     let output = function.call(options, budget, bytes).map_err(|error| match error {
         CallError::Memory => too_large(format!("{memory_mib} MiB of memory ({limit})")),
         CallError::Cpu => too_large(format!("{PARSE_CPU_SECONDS} s of CPU time")),
-        CallError::Process(_) => Fault::transient("internal", 500, format!("sbom: {error}")),
+        CallError::ContainerFull { .. } | CallError::Process(_) => node_fault("sbom", &error),
     })?;
     let invalid = |code: &str, text: String| Fault::permanent(code, 400, format!("sbom: {text}"));
     if let Ok((code, text)) = serde_json::from_slice::<(String, String)>(&output) {
@@ -133,7 +133,13 @@ impl Imports {
     /// needs too much memory or CPU time.
     pub async fn read(&self, bytes: Vec<u8>) -> Result<Sbom, Fault> {
         let options = self.shared.options.isolation.clone();
-        blocking(move || Ok(parse(Function::ParseSbom, &options, bytes))).await?
+        let reserved = reserve_for(&options, &bytes).await;
+
+        let read = move || {
+            let _reserved = reserved;
+            Ok(parse(Function::ParseSbom, &options, bytes))
+        };
+        blocking(read).await?
     }
 
     /// Stores an SBOM until the rest of the import arrives.

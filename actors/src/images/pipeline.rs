@@ -54,6 +54,11 @@ impl Pipeline {
     }
 }
 
+/// Returns the memory pool for all analyses of a node or worker.
+pub(crate) fn admission(options: &Options) -> Admission {
+    Admission::new(options.analyzer_memory_mib << 20, options.isolation.container.clone())
+}
+
 /// The error for a setting that was valid when the node started, but cannot be used now.
 pub(crate) fn unusable((key, what): (String, String)) -> Fault {
     Fault::permanent("invalid_settings", 500, format!("{key}: {what}"))

@@ -58,7 +58,9 @@ impl Renderer {
         });
         let need = match output.await? {
             Ok(output) => return serde_json::from_slice(&output).map_err(internal),
-            Err(error @ CallError::Process(_)) => return Err(internal(error)),
+            Err(error @ (CallError::ContainerFull { .. } | CallError::Process(_))) => {
+                return Err(internal(error));
+            }
             Err(CallError::Memory) => "memory",
             Err(CallError::Cpu) => "CPU time",
         };

@@ -3,7 +3,7 @@
 use crate::analyzers::stalls::{Activity, Stalls};
 use crate::images::analyzer::log_isolation;
 use crate::images::layers::Layers;
-use crate::images::pipeline::{Pipeline, unusable};
+use crate::images::pipeline::{Pipeline, admission, unusable};
 use crate::images::store::Analyzed;
 use crate::metrics::Metrics;
 use crate::options::{IsolationOptions, Options};
@@ -41,7 +41,7 @@ impl Runner {
     /// `options` supplies the worker's resources and the address of its malware scanner.
     #[must_use]
     pub fn new(options: Options, cache: Cache) -> Self {
-        let admission = Admission::new(options.analyzer_memory_mib << 20);
+        let admission = admission(&options);
         Self { options, cache, admission, stalls: Stalls::default(), compiled: Mutex::default() }
     }
 
@@ -115,7 +115,8 @@ impl Runner {
         if !analyzers.malware.clamd.is_empty() {
             analyzers.malware.clamd = own.analyzers.malware.clamd;
         }
-        let isolation = IsolationOptions { program: own.isolation.program, ..settings.isolation };
+        let IsolationOptions { program, container, .. } = own.isolation;
+        let isolation = IsolationOptions { program, container, ..settings.isolation };
         let options = Options { analyze: true, analyzers, isolation, ..own };
         let classifiers = match settings.classifiers.as_str() {
             "" => UserClassifiers::default(),

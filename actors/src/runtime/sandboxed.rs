@@ -4,10 +4,12 @@ use crate::checks::vex::attached::index_attached_in_child;
 use crate::checks::vex::index_in_child;
 use crate::images::imported::parse_in_child;
 use crate::images::results::attached::parse_attached_in_child;
+use crate::limits::{PARSE_MEMORY_FACTOR, PARSE_RESERVED_BYTES};
 use crate::notifications::render::render_in_child;
 use crate::options::IsolationOptions;
+use crate::runtime::fault::Fault;
 use kedge_source::isolate::call::{self, CallError};
-use kedge_source::{ChildBudget, Isolation};
+use kedge_source::{ChildBudget, Isolation, Reservation};
 use std::ffi::OsStr;
 use std::process::ExitCode;
 
@@ -63,8 +65,30 @@ impl Function {
         input: impl AsRef<[u8]> + Into<Vec<u8>>,
     ) -> Result<Vec<u8>, CallError> {
         let Some(program) = options.program.clone() else { return Ok(self.body()(input.into())) };
-        let isolation = Isolation { program, arguments: vec![self.command().into()], budget };
+
+        let arguments = vec![self.command().into()];
+        let isolation =
+            Isolation { program, arguments, budget, container: options.container.clone() };
         call::call(&isolation, input, budget.memory_bytes / 4)
+    }
+}
+
+/// Waits until the container has the memory that parsing a document is expected to need.
+pub(crate) async fn reserve_for(options: &IsolationOptions, document: &[u8]) -> Reservation {
+    let (least, most) = PARSE_RESERVED_BYTES.into_inner();
+    let bytes = least + document.len() as u64 * PARSE_MEMORY_FACTOR;
+
+    options.container.reserve(bytes.min(most)).await
+}
+
+/// Converts an error that the input did not cause. `subject` names the input.
+pub(crate) fn node_fault(subject: &str, error: &CallError) -> Fault {
+    let text = format!("{subject}: {error}");
+    match error {
+        CallError::ContainerFull { .. } => Fault::transient("overloaded", 503, text),
+        CallError::Memory | CallError::Cpu | CallError::Process(_) => {
+            Fault::transient("internal", 500, text)
+        }
     }
 }
 

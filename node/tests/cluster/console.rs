@@ -7,13 +7,15 @@ use kedge_rig::kedge::{Kedge, Method, PASSWORD};
 use kedge_rig::wait;
 use serde_json::json;
 
-async fn sign_in(node: &Kedge, username: &str) -> String {
+/// Returns the cookie, or the status of the refusal.
+async fn sign_in(node: &Kedge, username: &str) -> Result<String, u16> {
     let body = json!({"username": username, "password": PASSWORD}).to_string();
     let request = node.request(Method::POST, "/kedge/v1/session");
     let request = request.header("content-type", "application/json");
 
     let response = node.send(request, Bytes::from(body), REQUEST_TIMEOUT).await.unwrap();
-    response.headers["set-cookie"].to_str().unwrap().split(';').next().unwrap().to_owned()
+    let cookie = response.headers.get("set-cookie").ok_or(response.status)?;
+    Ok(cookie.to_str().unwrap().split(';').next().unwrap().to_owned())
 }
 
 /// Returns the page of findings once it has this text.
@@ -37,8 +39,8 @@ async fn only_an_administrator_sees_the_unreachable_nodes() {
     node.ok(Method::POST, "/v2/accounts", Some(&json!({"name": "shop"}))).await.unwrap();
     let user = json!({"username": "developer", "password": PASSWORD});
     node.ok(Method::POST, "/v2/accounts/shop/users", Some(&user)).await.unwrap();
-    let administrator = sign_in(node, "admin").await;
-    let developer = sign_in(node, "developer").await;
+    let administrator = sign_in(node, "admin").await.unwrap();
+    let developer = sign_in(node, "developer").await.unwrap();
     cluster.wait_caught_up().await.unwrap();
 
     for index in [1, 2] {
@@ -53,4 +55,7 @@ async fn only_an_administrator_sees_the_unreachable_nodes() {
     assert_eq!(detailed.matches(">Unreachable<").count(), 2);
     assert!(!detailed.contains("stale=ok"), "{detailed}");
     assert!(!plain.contains("127.0.0.1"), "{plain}");
+
+    // The other nodes may have created this user.
+    assert_eq!(sign_in(node, "new-user").await, Err(503));
 }

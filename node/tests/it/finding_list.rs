@@ -6,6 +6,7 @@ mod builds;
 mod export;
 mod fixture;
 mod identity;
+mod many_assets;
 mod messages;
 mod month;
 mod oracle;

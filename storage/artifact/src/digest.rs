@@ -43,7 +43,26 @@ impl Digest {
     /// Returns the 64 hex digits, without the algorithm.
     #[must_use]
     pub fn hex(&self) -> String {
-        hex::encode(self.0)
+        self.with_hex(str::to_owned)
+    }
+
+    fn with_hex<R>(&self, read: impl FnOnce(&str) -> R) -> R {
+        let mut digits = [0; 64];
+        hex::encode_to_slice(self.0, &mut digits).expect("a byte has two digits");
+        read(str::from_utf8(&digits).expect("the digits are ASCII"))
+    }
+
+    /// bincode writes the same bytes for four floats as for 32 bytes, in an eighth of the steps. It would
+    /// shorten integers.
+    fn to_words(self) -> [f64; 4] {
+        let (words, _) = self.0.as_chunks();
+        std::array::from_fn(|index| f64::from_le_bytes(words[index]))
+    }
+
+    fn from_words(words: [f64; 4]) -> Self {
+        let mut bytes = [0; 32];
+        bytes.copy_from_slice(words.map(f64::to_le_bytes).as_flattened());
+        Self(bytes)
     }
 
     /// Returns the first twelve hex digits, for display.
@@ -55,7 +74,7 @@ impl Digest {
 
 impl fmt::Display for Digest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "sha256:{}", self.hex())
+        self.with_hex(|digits| write!(f, "sha256:{digits}"))
     }
 }
 
@@ -85,7 +104,7 @@ impl Serialize for Digest {
         if serializer.is_human_readable() {
             serializer.collect_str(self)
         } else {
-            self.0.serialize(serializer)
+            self.to_words().serialize(serializer)
         }
     }
 }
@@ -96,7 +115,7 @@ impl<'de> Deserialize<'de> for Digest {
             let text = String::deserialize(deserializer)?;
             text.parse().map_err(serde::de::Error::custom)
         } else {
-            <[u8; 32]>::deserialize(deserializer).map(Self)
+            <[f64; 4]>::deserialize(deserializer).map(Self::from_words)
         }
     }
 }

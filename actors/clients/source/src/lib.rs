@@ -20,6 +20,7 @@ pub mod error;
 #[cfg_attr(not(target_os = "linux"), path = "isolate/unsupported.rs")]
 pub mod isolate;
 pub mod limits;
+pub mod memory;
 pub mod progress;
 pub mod signed;
 pub mod source;
@@ -48,6 +49,7 @@ pub use index::ListedImage;
 #[cfg(target_os = "linux")]
 pub use isolate::{ChildBudget, Isolation};
 pub use local_cache::LocalCache;
+pub use memory::{ContainerMemory, Reservation};
 pub use progress::{Progress, ProgressSink, quiet};
 pub use ranges::READ_IN_PART;
 pub use signed::{SignedError, SigningKey, signed_classifiers};

@@ -1,6 +1,8 @@
 //! Limits on the resources that a target can consume, in addition to those of `kedge-layers` and
 //! the registry client.
 
+use std::time::Duration;
+
 /// Nesting depth of indexes. Real images have one index, or two in an OCI layout.
 pub const INDEX_DEPTH_MAX: usize = 4;
 
@@ -58,6 +60,23 @@ pub const ANALYSIS_BYTES_MAX: u64 = 256 << 20;
 /// consist entirely of package metadata.
 pub const ANALYSIS_LAYER_FACTOR: u64 = 4;
 
+/// Share of a container's memory limit that its processes may use. The rest is for the program's code,
+/// the kernel, and growth between two measurements.
+pub const MEMORY_USABLE_PERCENT: u64 = 90;
+
+/// Share of that limit up to which work starts beside other work. The rest is for a feed sync and for
+/// requests, which reserve nothing while they run.
+pub const MEMORY_RESERVABLE_PERCENT: u64 = 80;
+
+/// Interval between two measurements while work waits for memory.
+pub const MEMORY_POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Time that work waits for memory before it starts anyway, once no other work has a reservation.
+pub const MEMORY_WAIT_ALONE: Duration = Duration::from_secs(30);
+
+/// Memory that a sandboxed function gets even in a full container. A child cannot start with much less.
+pub const CALL_MEMORY_BYTES_MIN: u64 = 128 << 20;
+
 /// Memory of an analysis process. The largest measured images need half of it. Exceeding it
 /// indicates a decompression bomb or a bug, and fails only that analysis.
 pub const CHILD_MEMORY_BYTES: u64 = 512 << 20;
@@ -93,13 +112,13 @@ pub const CHILD_STDERR_BYTES_MAX: usize = 500;
 
 /// Interval between memory checks of an analysis process. A process can allocate a few hundred MiB
 /// between checks, but the kernel's limit is not far above the budget.
-pub const CHILD_WATCH_INTERVAL: std::time::Duration = std::time::Duration::from_millis(50);
+pub const CHILD_WATCH_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Connect timeout for clamd, which runs on the same machine or nearby.
-pub const CLAMD_CONNECT_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(5);
+pub const CLAMD_CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Timeout for scanning one file; the same as clamd's default.
-pub const CLAMD_REPLY_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(120);
+pub const CLAMD_REPLY_TIMEOUT: Duration = Duration::from_secs(120);
 
 pub const CLAMD_REPLY_BYTES_MAX: u64 = 4096;
 
@@ -122,10 +141,10 @@ pub const ENGINE_CHUNK_BYTES: u64 = 64 << 10;
 pub const ENGINE_MESSAGE_BYTES_MAX: u64 = 1 << 10;
 
 /// Read timeout for a container engine, which collects all layers before it responds.
-pub const ENGINE_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(300);
+pub const ENGINE_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Timeout for fetching a Git repository.
-pub const GIT_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(600);
+pub const GIT_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Size of a shallow clone, including its working tree.
 pub const GIT_BYTES_MAX: u64 = 8 << 30;

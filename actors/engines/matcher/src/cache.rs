@@ -3,7 +3,9 @@
 //! The images of a fleet share most of their packages, and reading rows costs far more than
 //! comparing versions.
 
+use std::borrow::Borrow;
 use std::collections::{BTreeMap, HashMap};
+use std::hash::Hash;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use kedge_artifact::advisory::{
@@ -14,11 +16,12 @@ use kedge_artifact::problem::Problem;
 use kedge_version::{Options, Scheme};
 
 use crate::limits::{
-    CVES_CACHED_MAX, DETAILS_BYTES, FINDINGS_CACHED_MAX, NAMES_CACHED_MAX, ROWS_CACHED_MAX,
-    ROWS_PER_NAME_MAX, VERSIONS_CACHED_MAX,
+    CVES_CACHED_MAX, DETAILS_BYTES, FINDINGS_CACHED_MAX, NAMES_CACHED_MAX, RESULTS_CACHED_MAX,
+    ROWS_CACHED_MAX, ROWS_PER_NAME_MAX, VERSIONS_CACHED_MAX,
 };
 use crate::matchers::Lookup;
 use crate::rating::Assessment;
+use crate::reuse::{KeyHashers, PackageResult, ResultKey};
 use crate::row::{self, BoundIds, ComparisonError, Place, VersionComparer, Versions};
 use crate::shared::RatedDrafts;
 
@@ -27,6 +30,7 @@ use crate::shared::RatedDrafts;
 #[derive(Debug, Default)]
 pub struct AdvisoryCache {
     held: Mutex<CacheState>,
+    pub(crate) hashers: KeyHashers,
 }
 
 #[derive(Debug, Default)]
@@ -35,6 +39,7 @@ struct CacheState {
     rows: TwoGenerationCache<Scope, Arc<Rows>>,
     ratings: TwoGenerationCache<(), Arc<Assessment>>,
     drafts: TwoGenerationCache<(), Arc<RatedDrafts>>,
+    results: TwoGenerationCache<(), PackageResult, ResultKey>,
 }
 
 /// The active rows for one name, and any problem from reading them.
@@ -169,7 +174,7 @@ impl AdvisoryCache {
         let rows = Arc::new(Rows::read(source, scope, name));
         let kept = WeightedValue { value: Arc::clone(&rows), weight: rows.entries.len() };
         let most = (NAMES_CACHED_MAX, ROWS_CACHED_MAX);
-        self.with(|held| held.rows.put(scope, name, kept, most));
+        self.with(|held| held.rows.put(scope, name.to_owned(), kept, most));
         rows
     }
 
@@ -187,7 +192,8 @@ impl AdvisoryCache {
         // Do not cache a failed read.
         if is_whole {
             let kept = WeightedValue { value: Arc::clone(&found), weight: 0 };
-            self.with(|held| held.ratings.put(&(), cve, kept, (CVES_CACHED_MAX, usize::MAX)));
+            let most = (CVES_CACHED_MAX, usize::MAX);
+            self.with(|held| held.ratings.put(&(), cve.to_owned(), kept, most));
         }
         found
     }
@@ -196,9 +202,21 @@ impl AdvisoryCache {
         self.with(|held| held.drafts.get(&(), key))
     }
 
-    pub(crate) fn share_drafts(&self, key: &str, rated: &Arc<RatedDrafts>) {
+    pub(crate) fn share_drafts(&self, key: String, rated: &Arc<RatedDrafts>) {
         let kept = WeightedValue { value: Arc::clone(rated), weight: rated.drafts.len() };
         self.with(|held| held.drafts.put(&(), key, kept, (usize::MAX, FINDINGS_CACHED_MAX)));
+    }
+
+    pub(crate) fn result(&self, key: &ResultKey) -> Option<PackageResult> {
+        self.with(|held| held.results.get(&(), key))
+    }
+
+    pub(crate) fn share_result(&self, key: ResultKey, result: PackageResult) {
+        let weight = result.matches.as_ref().map_or(0, |matches| matches.suppressions.len());
+        let kept = WeightedValue { value: result, weight };
+
+        let most = (RESULTS_CACHED_MAX, FINDINGS_CACHED_MAX);
+        self.with(|held| held.results.put(&(), key, kept, most));
     }
 
     fn with<T>(&self, change: impl FnOnce(&mut CacheState) -> T) -> T {
@@ -208,9 +226,9 @@ impl AdvisoryCache {
 
 /// An approximate LRU cache with two halves. When the young half is full, it replaces the old half.
 #[derive(Debug)]
-struct TwoGenerationCache<K, V> {
-    young: BTreeMap<K, HashMap<String, WeightedValue<V>>>,
-    old: BTreeMap<K, HashMap<String, WeightedValue<V>>>,
+struct TwoGenerationCache<K, V, N = String> {
+    young: BTreeMap<K, HashMap<N, WeightedValue<V>>>,
+    old: BTreeMap<K, HashMap<N, WeightedValue<V>>>,
     names: usize,
     weight: usize,
 }
@@ -221,14 +239,17 @@ struct WeightedValue<V> {
     weight: usize,
 }
 
-impl<K, V> Default for TwoGenerationCache<K, V> {
+impl<K, V, N> Default for TwoGenerationCache<K, V, N> {
     fn default() -> Self {
         Self { young: BTreeMap::new(), old: BTreeMap::new(), names: 0, weight: 0 }
     }
 }
 
-impl<K: Clone + Ord, V: Clone> TwoGenerationCache<K, V> {
-    fn get(&mut self, key: &K, name: &str) -> Option<V> {
+impl<K: Clone + Ord, V: Clone, N: Eq + Hash> TwoGenerationCache<K, V, N> {
+    fn get<Q: Eq + Hash + ?Sized>(&mut self, key: &K, name: &Q) -> Option<V>
+    where
+        N: Borrow<Q>,
+    {
         if let Some(known) = self.young.get(key).and_then(|names| names.get(name)) {
             return Some(known.value.clone());
         }
@@ -240,16 +261,16 @@ impl<K: Clone + Ord, V: Clone> TwoGenerationCache<K, V> {
 
     /// `most` holds the young half's limits: the number of names and the total weight. An entry
     /// with zero weight never triggers eviction by weight.
-    fn put(&mut self, key: &K, name: &str, known: WeightedValue<V>, most: (usize, usize)) {
+    fn put(&mut self, key: &K, name: N, known: WeightedValue<V>, most: (usize, usize)) {
         let is_heavy = known.weight > 0 && self.weight.saturating_add(known.weight) > most.1;
         if self.names >= most.0 || is_heavy {
             self.old = std::mem::take(&mut self.young);
             (self.names, self.weight) = (0, 0);
         }
-        self.keep(key, name.to_owned(), known);
+        self.keep(key, name, known);
     }
 
-    fn keep(&mut self, key: &K, name: String, known: WeightedValue<V>) {
+    fn keep(&mut self, key: &K, name: N, known: WeightedValue<V>) {
         self.names += 1;
         self.weight = self.weight.saturating_add(known.weight);
         if let Some(names) = self.young.get_mut(key) {

@@ -145,6 +145,35 @@ enum MissingScope {
     Program,
 }
 
+/// The part of the coverage that counts a package.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum CountedIn {
+    Distribution,
+    Scope(&'static Scope),
+    NoScope,
+}
+
+impl CountedIn {
+    fn of(package: &Package, plan: &Plan<'_>, context: &Context<'_>) -> Self {
+        let kind = kinds::of(package.kind);
+        let scope = match kind.data {
+            Data::Distro if context.distro.is_some_and(|it| it.is_vendor_build(package)) => None,
+            Data::Distro => return Self::Distribution,
+            Data::Ecosystem(_) => kind.ecosystem(),
+            Data::EcosystemOrCpe(..) if !context.lacks_ecosystem(package.kind) => kind.ecosystem(),
+            Data::EcosystemOrCpe(..) | Data::Cpe(_) | Data::Nowhere => None,
+        };
+
+        // Without an ecosystem, any lookup is by CPE.
+        let by_cpe = !plan.lookups.is_empty();
+        match scope.or(by_cpe.then_some(&CPE)) {
+            Some(scope) => Self::Scope(scope),
+            None if package.kind.is_os() => Self::Distribution,
+            None => Self::NoScope,
+        }
+    }
+}
+
 /// Accumulates coverage during matching.
 #[derive(Default)]
 pub(crate) struct CoverageTracker<'a> {
@@ -161,34 +190,34 @@ impl<'a> CoverageTracker<'a> {
         plan: &Plan<'_>,
         context: &Context<'a>,
         source: &dyn AdvisorySource,
-    ) {
-        let kind = kinds::of(package.kind);
-        let scope = match kind.data {
-            Data::Distro if context.distro.is_some_and(|it| it.is_vendor_build(package)) => None,
-            Data::Distro => return self.count_os(package, context),
-            Data::Ecosystem(_) => kind.ecosystem(),
-            Data::EcosystemOrCpe(..) if !context.lacks_ecosystem(package.kind) => kind.ecosystem(),
-            Data::EcosystemOrCpe(..) | Data::Cpe(_) | Data::Nowhere => None,
-        };
-
+    ) -> CountedIn {
         // A product may need an ecosystem's data in addition to NVD's.
-        if matches!(kind.data, Data::Cpe(_)) {
-            for other in kinds::ecosystems()
-                .filter(|it| plan.lookups.iter().any(|lookup| lookup.scope == *it))
-            {
-                self.scopes.entry(other).or_insert_with(|| (0, source.coverage(other))).0 += 1;
+        if matches!(kinds::of(package.kind).data, Data::Cpe(_)) {
+            let is_looked_up = |it: &&Scope| plan.lookups.iter().any(|lookup| lookup.scope == *it);
+            for other in kinds::ecosystems().filter(is_looked_up) {
+                self.count_in(CountedIn::Scope(other), package, context, source);
             }
         }
 
-        // Without an ecosystem, any lookup is by CPE.
-        let by_cpe = !plan.lookups.is_empty();
-        match scope.or(by_cpe.then_some(&CPE)) {
-            Some(scope) => {
+        let counted_in = CountedIn::of(package, plan, context);
+        self.count_in(counted_in, package, context, source);
+        counted_in
+    }
+
+    pub(crate) fn count_in(
+        &mut self,
+        counted_in: CountedIn,
+        package: &Package,
+        context: &Context<'a>,
+        source: &dyn AdvisorySource,
+    ) {
+        match counted_in {
+            CountedIn::Scope(scope) => {
                 let fetched = || (0, source.coverage(scope));
                 self.scopes.entry(scope).or_insert_with(fetched).0 += 1;
             }
-            None if package.kind.is_os() => self.count_os(package, context),
-            None => *self.unscoped.entry(MissingScope::Program).or_default() += 1,
+            CountedIn::Distribution => self.count_os(package, context),
+            CountedIn::NoScope => *self.unscoped.entry(MissingScope::Program).or_default() += 1,
         }
     }
 

@@ -230,9 +230,14 @@ impl<'a> Examiner<'a> {
         })
     }
 
+    /// Returns the number of rows that the SBOM may still read, or `None` if it has exceeded its budget.
+    pub(crate) const fn rows_left(&self) -> Option<usize> {
+        self.rows_left
+    }
+
     /// Deducts rows from the SBOM's budget. Returns false and records a problem if the budget is
     /// exceeded.
-    fn consume_budget(&mut self, rows: usize) -> bool {
+    pub(crate) fn consume_budget(&mut self, rows: usize) -> bool {
         self.rows_left = self.rows_left.and_then(|left| left.checked_sub(rows));
         if self.rows_left.is_none() {
             let message = format!(

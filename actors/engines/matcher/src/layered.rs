@@ -66,6 +66,10 @@ pub(crate) struct LayeredProducts {
 }
 
 impl LayeredProducts {
+    pub(crate) fn has_packages(&self) -> bool {
+        !self.by_package.is_empty()
+    }
+
     /// Reports each content set that cannot be checked in `problems`.
     pub(crate) fn of(
         sbom: &Sbom,

@@ -23,6 +23,7 @@ mod distro;
 mod layered;
 mod matchers;
 mod owner;
+mod reuse;
 mod shared;
 mod support;
 mod vendor;
@@ -48,6 +49,7 @@ mod ignore;
 mod vex;
 
 mod coverage;
+mod remarks;
 mod run;
 
 mod explain;
@@ -79,8 +81,8 @@ pub use matchers::place;
 pub use names::{is_in_range, names};
 pub use needs::{needed_scopes, needs_nvd};
 pub use owner::{owner_applies, program_owners, python_owners};
+pub use remarks::{GO_BY_VERSION, OS_BY_NVD};
 pub use row::may_affect;
-pub use run::{GO_BY_VERSION, OS_BY_NVD};
 pub use vendor::has_vendor_builds;
 pub use vex::adjust::{PlainMatch, Suppression, adjust, name_hashes, product_hashes};
 pub use vex::attached::AttachedVex;

@@ -36,6 +36,9 @@ pub const VERSIONS_CACHED_MAX: usize = 16;
 /// Maximum number of shared findings in each half of the cache, about 3 KiB each.
 pub const FINDINGS_CACHED_MAX: usize = 15_000;
 
+/// Maximum number of package results in each half of the cache, about 100 bytes each without their findings.
+pub const RESULTS_CACHED_MAX: usize = 50_000;
+
 /// Maximum number of CVE ratings in each half of the cache, about 200 bytes each.
 pub const CVES_CACHED_MAX: usize = 50_000;
 

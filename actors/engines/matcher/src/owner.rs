@@ -143,6 +143,11 @@ impl<'a> Owners<'a> {
                 .is_some_and(|owner| owner.role != OwnerRole::Distribution)
     }
 
+    /// Returns true if the package neither owns another package, nor has an owner that affects it.
+    pub(crate) fn is_unrelated(&self, package: &Package) -> bool {
+        !self.by_id.contains_key(&package.id) && self.of_package(package).is_none()
+    }
+
     /// Returns true if the package owns a Python package.
     pub(crate) fn has_python(&self, package: &Package) -> bool {
         self.of_python.contains(&package.id)

@@ -1,36 +1,33 @@
 //! The matching pipeline for one SBOM.
 
-use std::collections::{BTreeSet, HashSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use kedge_artifact::advisory::{AdvisorySource, Scope};
+use kedge_artifact::advisory::AdvisorySource;
 use kedge_artifact::finding::{Finding, Matches, Suppressed};
-use kedge_artifact::package::{Family, Package, PackageDetails, PackageId};
+use kedge_artifact::package::{Family, Package};
 use kedge_artifact::problem::Problem;
 use kedge_artifact::sbom::Sbom;
 use kedge_artifact::time::Timestamp;
 
 use crate::cache::AdvisoryCache;
-use crate::coverage::{self, CoverageTracker};
+use crate::coverage::{self, CountedIn, CoverageTracker};
 use crate::distro::{self, DistroData};
 use crate::examine::{Examiner, PackageRows, Verdicts};
 use crate::ids::Ids;
 use crate::ignore::Suppressor;
-use crate::limits::{FINDINGS_MAX, PROBLEMS_MAX};
+use crate::limits::FINDINGS_MAX;
 use crate::matchers::go::LinkedCode;
 use crate::matchers::{self, CPE, Context, Plan, kinds};
 use crate::owner::Owner;
 use crate::rating::Ratings;
+use crate::remarks::{finalize_problems, go_by_version, os_by_nvd};
+use crate::reuse::{PackageMatches, PackageResult, ResultKeys};
 use crate::shared::{self, RatedDrafts};
 use crate::vex::Statements;
 use crate::vex::adjust::resolve;
-use crate::{Matching, RULES_VERSION, dedupe, headers, malware, support, windows};
+use crate::{MatchOptions, Matching, RULES_VERSION, dedupe, headers, malware, support, windows};
 
-/// Code of the remark that Go modules were matched by version only.
-pub const GO_BY_VERSION: &str = "go_matched_by_version";
-
-/// Code of the remark about findings in OS packages that only NVD lists.
-pub const OS_BY_NVD: &str = "os_matched_by_nvd";
 /// Code of the rule that suppresses the findings of rejected CVEs.
 pub(crate) const REJECTED: &str = "rejected";
 /// Code of the remark that development dependencies were skipped.
@@ -43,10 +40,7 @@ impl Matching<'_> {
         let setting = ImageSetup::of(self);
         let context = setting.context(self);
         let mut run = Run::new(self, &context);
-        for PlannedPackage { package, owner, plan } in planned(self.sbom, &context) {
-            run.count(package, owner, &plan);
-            run.add(package, owner, &plan);
-        }
+        run.add_all(self.options);
         run.finish(&setting.problems)
     }
 
@@ -114,16 +108,23 @@ pub(crate) struct PlannedPackage<'a> {
     pub(crate) plan: Plan<'a>,
 }
 
-/// Plans all packages, grouped by owner so that only one owner's results are held at a time.
+/// Returns all packages, grouped by owner so that only one owner's results are held at a time.
+fn by_owner<'a>(sbom: &'a Sbom, context: &Context<'a>) -> Vec<(&'a Package, Option<Owner<'a>>)> {
+    let with_owner = |package| (package, context.owners.of_package(package));
+
+    let mut packages: Vec<_> = sbom.packages.iter().map(with_owner).collect();
+    packages.sort_by_key(|(_, owner)| owner.map(|owner| &owner.package.id));
+    packages
+}
+
+/// Plans all packages, in the order of [`by_owner`].
 pub(crate) fn planned<'a>(sbom: &'a Sbom, context: &'a Context<'a>) -> Vec<PlannedPackage<'a>> {
-    let plan = |package: &'a Package| PlannedPackage {
+    let plan = |(package, owner)| PlannedPackage {
         package,
-        owner: context.owners.of_package(package),
+        owner,
         plan: matchers::plan(package, context),
     };
-    let mut packages: Vec<PlannedPackage<'_>> = sbom.packages.iter().map(plan).collect();
-    packages.sort_by_key(|planned| planned.owner.map(|owner| &owner.package.id));
-    packages
+    by_owner(sbom, context).into_iter().map(plan).collect()
 }
 
 /// The state of matching one SBOM.
@@ -177,22 +178,90 @@ impl<'a> Run<'a> {
         }
     }
 
+    /// Matches all packages, and reuses the results of equal packages in other SBOMs.
+    fn add_all(&mut self, options: &MatchOptions) {
+        let shelf = self.shelf;
+        let context = self.context;
+        let keys = ResultKeys::new(&shelf.hashers, context, options);
+
+        for (package, owner) in by_owner(self.sbom, context) {
+            let key = keys.as_ref().and_then(|keys| keys.of(package));
+            let known = key.as_ref().and_then(|key| shelf.result(key));
+            if known.is_some_and(|result| self.repeat(package, &result)) {
+                continue;
+            }
+
+            let result = self.match_package(package, owner);
+            if let Some((key, result)) = key.zip(result) {
+                shelf.share_result(key, result);
+            }
+        }
+    }
+
+    /// Matches a package. Returns its result if it is complete and has no problem.
+    fn match_package(
+        &mut self,
+        package: &'a Package,
+        owner: Option<Owner<'a>>,
+    ) -> Option<PackageResult> {
+        let problem_count = self.problems.len();
+        let rows_before = self.examiner.rows_left();
+        // The set would hide a problem that an earlier package has too.
+        let earlier_problems = std::mem::take(&mut self.examiner.problems);
+
+        let plan = matchers::plan(package, self.context);
+        let counted_in = self.count(package, owner, &plan);
+        let matches = self.add(package, owner, &plan);
+
+        let own_problems = std::mem::replace(&mut self.examiner.problems, earlier_problems);
+        let has_problems = !own_problems.is_empty() || self.problems.len() > problem_count;
+        self.examiner.problems.extend(own_problems);
+
+        let row_count = rows_before? - self.examiner.rows_left()?;
+        (!has_problems && self.is_complete()).then(|| PackageResult {
+            counted_in,
+            row_count,
+            matches: matches.map(Arc::new),
+        })
+    }
+
+    /// Adds the result of an equal package. Returns false and adds nothing if it would exceed a limit.
+    fn repeat(&mut self, package: &'a Package, result: &PackageResult) -> bool {
+        let rated = result.matches.as_ref().map(|matches| &matches.rated);
+        let fits = self.examiner.rows_left().is_some_and(|left| left >= result.row_count)
+            && self.room() > rated.map_or(0, |rated| rated.drafts.len())
+            && rated.is_none_or(|rated| self.ratings.repeat(&rated.lookups));
+        if !fits {
+            return false;
+        }
+
+        self.examiner.consume_budget(result.row_count);
+        match result.counted_in {
+            Some(part) => self.coverage.count_in(part, package, self.context, self.source),
+            None => self.development += 1,
+        }
+        if let Some(matches) = &result.matches {
+            self.add_findings(package, matches);
+        }
+        true
+    }
+
     /// Records a package's coverage and any problem with its plan.
     pub(crate) fn count(
         &mut self,
         package: &'a Package,
         owner: Option<Owner<'a>>,
         plan: &Plan<'_>,
-    ) {
+    ) -> Option<CountedIn> {
         if self.context.matches_only_malware(package) {
             self.development += 1;
-            return;
+            return None;
         }
         // A binary that an OS package owns counts as part of that package.
         let is_program = package.kind.family() == Family::Program;
         let owner = owner.filter(|owner| owner.is_substitute());
         let counted = owner.filter(|_| is_program).map_or(package, |owner| owner.package);
-        self.coverage.count(counted, plan, self.context, self.source);
+        let counted_in = self.coverage.count(counted, plan, self.context, self.source);
         self.problems.extend(plan.reported_problem(owner.is_some(), self.source));
 
         if owner.is_none() {
@@ -203,23 +272,46 @@ impl<'a> Run<'a> {
                 self.source,
             ));
         }
+        Some(counted_in)
     }
 
     fn room(&self) -> usize {
         FINDINGS_MAX.saturating_sub(self.findings.len() + self.suppressed.len())
     }
 
-    pub(crate) fn add(&mut self, package: &'a Package, owner: Option<Owner<'a>>, plan: &Plan<'_>) {
+    /// Returns false if a limit or unreadable data may have changed a finding.
+    fn is_complete(&self) -> bool {
+        self.left_out == 0 && self.ratings.problems.is_empty() && !self.examiner.has_unreadable_text
+    }
+
+    /// Adds the findings of a package, and returns them as they are before VEX statements.
+    pub(crate) fn add(
+        &mut self,
+        package: &'a Package,
+        owner: Option<Owner<'a>>,
+        plan: &Plan<'_>,
+    ) -> Option<PackageMatches> {
+        let matches = self.matches_of(package, owner, plan)?;
+        self.add_findings(package, &matches);
+        Some(matches)
+    }
+
+    fn matches_of(
+        &mut self,
+        package: &'a Package,
+        owner: Option<Owner<'a>>,
+        plan: &Plan<'_>,
+    ) -> Option<PackageMatches> {
         // Malware runs on installation, so it also counts in development dependencies.
         let only_malware = self.context.matches_only_malware(package);
         let is_needed =
             |lookup| !only_malware || malware::may_apply(lookup, self.source, self.shelf);
         if !plan.lookups.iter().any(is_needed) {
-            return;
+            return None;
         }
         if self.room() == 0 {
             self.left_out += 1;
-            return;
+            return None;
         }
         self.examiner.is_owned = owner.is_some_and(Owner::is_substitute);
         let mut examined = self.examiner.examine(package, &plan.lookups, self.context);
@@ -232,7 +324,7 @@ impl<'a> Run<'a> {
             examined.keep_hits_of(ids);
         }
         if examined.hits.is_empty() && examined.undecided.is_empty() {
-            return;
+            return None;
         }
 
         let rated = match only_malware || is_headers {
@@ -240,7 +332,7 @@ impl<'a> Run<'a> {
             false => self.shared_drafts(package, &examined),
         };
         if rated.drafts.is_empty() {
-            return;
+            return None;
         }
 
         if let Some(owner) = owner {
@@ -250,17 +342,25 @@ impl<'a> Run<'a> {
         let (distro, inside) = (self.context.distro, LinkedCode::of(package));
         let suppressor = Suppressor { package, examined: &examined, owner, distro, inside };
         let ratings = if is_headers { &mut self.header_ratings } else { &mut self.ratings };
-        let path = package.locations.first().map_or("", |location| &location.path);
 
-        for draft in &rated.drafts {
+        let suppression = |draft| {
             // This rule is checked last because it reads NVD's record, which is unnecessary if
             // another rule has already suppressed the finding.
             let rejected = || {
                 ratings.is_rejected(draft).then(|| (REJECTED, "the CVE was rejected".to_owned()))
             };
             let by_rule = suppressor.suppress(draft).or_else(rejected);
-            let by_rule = by_rule.map(|(rule, reason)| (rule.to_owned(), reason));
+            by_rule.map(|(rule, reason)| (rule.to_owned(), reason))
+        };
+        let suppressions = rated.drafts.iter().map(suppression).collect();
+        Some(PackageMatches { rated, suppressions })
+    }
 
+    /// Applies the VEX statements to the matches of a package.
+    fn add_findings(&mut self, package: &'a Package, matches: &PackageMatches) {
+        let path = package.locations.first().map_or("", |location| &location.path);
+
+        for (draft, by_rule) in matches.rated.drafts.iter().zip(&matches.suppressions) {
             let statements = self.statements.as_mut();
             let finding = Finding {
                 package: package.id.clone(),
@@ -268,7 +368,7 @@ impl<'a> Run<'a> {
                 vex: statements.and_then(|it| it.about(&draft.same, &draft.finding.cves, package)),
                 shared: Arc::clone(&draft.finding),
             };
-            match resolve(by_rule, finding.vex.as_ref()) {
+            match resolve(by_rule.clone(), finding.vex.as_ref()) {
                 None => {
                     if let Some(statements) = &mut self.statements {
                         statements.record_mismatch(&finding, &draft.same, package);
@@ -291,11 +391,8 @@ impl<'a> Run<'a> {
         }
 
         let rated = Arc::new(self.rated_drafts(package, examined));
-        let is_complete = self.left_out == 0
-            && self.ratings.problems.is_empty()
-            && !self.examiner.has_unreadable_text;
-        if let Some(key) = key.filter(|_| is_complete) {
-            self.shelf.share_drafts(&key, &rated);
+        if let Some(key) = key.filter(|_| self.is_complete()) {
+            self.shelf.share_drafts(key, &rated);
         }
         rated
     }
@@ -384,57 +481,4 @@ impl<'a> Run<'a> {
             enrichment: self.source.enrichment(),
         }
     }
-}
-
-/// Returns a remark if there are findings in Go modules whose linked code is unknown.
-fn go_by_version(sbom: &Sbom, findings: &[Finding]) -> Option<Problem> {
-    let is_unknown = |package: &&Package| matches!(&package.details, PackageDetails::Go { code, .. } if code.packages.is_none());
-    let unknown: HashSet<&PackageId> =
-        sbom.packages.iter().filter(is_unknown).map(|package| &package.id).collect();
-    let count = findings.iter().filter(|finding| unknown.contains(&finding.package)).count();
-    (count > 0).then(|| {
-        let what =
-            if count == 1 { "finding in a Go module is" } else { "findings in Go modules are" };
-        let message =
-            format!("{count} {what} based on the version only: the linked functions are unknown");
-        Problem::info(GO_BY_VERSION, "", message)
-    })
-}
-
-/// Returns a remark if findings in OS packages come from NVD instead of the distribution's feed.
-fn os_by_nvd(findings: &[Finding]) -> Option<Problem> {
-    let is_from_nvd = |it: &&Finding| it.package_kind.is_os() && it.scope == Scope::Cpe;
-    let count = findings.iter().filter(is_from_nvd).count();
-
-    (count > 0).then(|| {
-        let what =
-            if count == 1 { "finding in an OS package is" } else { "findings in OS packages are" };
-        let message = format!(
-            "{count} {what} based on NVD's upstream versions: the distribution has not confirmed \
-             that its builds are affected"
-        );
-        Problem::info(OS_BY_NVD, "", message)
-    })
-}
-
-/// Sorts and deduplicates problems, and truncates them with a final problem that reports the
-/// truncation.
-fn finalize_problems(mut problems: Vec<Problem>) -> Vec<Problem> {
-    problems.sort();
-    problems.dedup();
-    if problems.len() > PROBLEMS_MAX {
-        let dropped = problems.len() - PROBLEMS_MAX;
-        // Keep the most severe problems. The sort above is by code.
-        problems.sort_by(|a, b| b.severity.cmp(&a.severity).then_with(|| a.cmp(b)));
-        let is_gap = problems[PROBLEMS_MAX].is_gap();
-        problems.truncate(PROBLEMS_MAX);
-        problems.sort();
-        let subject = if dropped == 1 { "problem is" } else { "problems are" };
-        let what = format!("{dropped} more {subject} not listed (limit: {PROBLEMS_MAX})");
-        problems.push(match is_gap {
-            true => Problem::error("problems_truncated", "", what),
-            false => Problem::info("problems_truncated", "", what),
-        });
-    }
-    problems
 }

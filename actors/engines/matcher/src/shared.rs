@@ -1,8 +1,8 @@
 //! Shares the findings of a package between SBOMs, because building them costs more than the rest of
 //! matching.
 //!
-//! Rows are still compared and suppression rules still applied for each SBOM. Only packages whose
-//! lookups hit the same rows share findings, so the key need not describe the SBOM.
+//! Only packages whose lookups hit the same rows share findings, so the key need not describe the
+//! SBOM. This also serves the packages whose whole result [`crate::reuse`] cannot reuse.
 
 use std::fmt::Write as _;
 

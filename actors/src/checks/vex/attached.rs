@@ -2,7 +2,7 @@
 
 use super::{AddError, Statements, VexCache, decode_index, encode_index, index_sandboxed, key};
 use crate::runtime::fault::Fault;
-use crate::runtime::sandboxed::Function;
+use crate::runtime::sandboxed::{Function, reserve_for};
 use crate::runtime::shared::{Shared, blocking};
 use kedge_artifact::attestation::Kind;
 use kedge_artifact::digest::Digest;
@@ -61,6 +61,8 @@ impl VexCache {
         let mut input = shared.get_document(blob).await?;
         input.extend(subject.as_bytes());
         let (cache, options) = (shared.cache.clone(), shared.options.isolation.clone());
+        let _reserved = reserve_for(&options, &input).await;
+
         let index = move || {
             let output = match index_sandboxed(Function::IndexAttachedVex, &options, &input) {
                 Ok(output) => output,

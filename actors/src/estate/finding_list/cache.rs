@@ -53,6 +53,8 @@ pub(super) struct Cache {
     pub(super) targets: Targets,
     /// The time of the last update.
     pub(super) now: Timestamp,
+    /// When a list of findings or assets last read the table.
+    pub(super) queried_at: Option<Instant>,
     /// The images whose labels were read since the last update.
     relabeled: Numbers,
     pub(super) inputs: Arc<MatchInputs>,

@@ -13,7 +13,7 @@ use kedge_state::first_seen;
 use kedge_state::row::StateError;
 use kedge_storage::keyspaces::Keyspace;
 use std::cell::OnceCell;
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 
 /// Number of items that are scanned before a binary search.
 const NEAR: usize = 24;
@@ -110,7 +110,7 @@ impl Dates {
     }
 
     /// `dates` is sorted by asset.
-    fn set(&mut self, dates: impl Iterator<Item = (u32, FirstSeen)>) {
+    pub(super) fn set(&mut self, dates: impl Iterator<Item = (u32, FirstSeen)>) {
         let sorted = self.times.len();
         let mut next = 0;
         for (asset, date) in dates {
@@ -131,6 +131,21 @@ impl Dates {
         if !self.times[sorted.saturating_sub(1)..].is_sorted() {
             self.times.sort();
         }
+    }
+}
+
+/// Entries that were added to assets.
+#[derive(Default)]
+pub(super) struct Additions {
+    pub(super) positions: BTreeSet<usize>,
+    /// The assets that got any of the entries.
+    pub(super) assets: Numbers,
+}
+
+impl Additions {
+    /// `moved` has the new position of each entry that remains.
+    pub(super) fn move_entries(&mut self, moved: &[Option<usize>]) {
+        self.positions = self.positions.iter().filter_map(|old| moved[*old]).collect();
     }
 }
 
@@ -194,8 +209,8 @@ impl DateReader {
         date_new(table, shared, account)
     }
 
-    pub(super) fn has_backlog(&self) -> bool {
-        !self.outdated.is_empty()
+    pub(super) fn has_backlog(&self, table: &Table) -> bool {
+        !self.outdated.is_empty() || !table.assumed.assets.is_empty()
     }
 
     /// Dates a part of the backlog. Blocks.
@@ -205,6 +220,10 @@ impl DateReader {
         shared: &Shared,
         account: &AccountName,
     ) -> Result<(), StateError> {
+        if !table.assumed.assets.is_empty() {
+            return confirm_assumed(table, shared, account);
+        }
+
         let next: Numbers = self.outdated.iter().take(REPOSITORIES_PER_TURN).collect();
         self.outdated -= &next;
         table.dated -= next;
@@ -215,15 +234,64 @@ impl DateReader {
 
 /// Dates the new findings of dated assets, and all findings of the other checked assets.
 fn date_new(table: &mut Table, shared: &Shared, account: &AccountName) -> Result<(), StateError> {
-    let entries: Vec<usize> = table.undated.0.iter().copied().collect();
-    for assets in batches(&(&table.undated.1 & &table.dated)) {
-        date(table, shared, account, &assets, entries.iter().copied())?;
+    let positions = table.undated.positions.clone();
+    let extended = &table.undated.assets & &table.dated;
+
+    // Reading the sightings of every repository would block the queries for seconds.
+    if extended.len() > REPOSITORIES_PER_TURN as u64 {
+        positions.iter().for_each(|position| assume(table, *position, &extended, shared.now()));
+        table.assumed.positions.extend(positions);
+        table.assumed.assets |= extended;
+    } else if !extended.is_empty() {
+        date(table, shared, account, &extended, positions.into_iter())?;
     }
-    table.undated = Default::default();
+    table.undated = Additions::default();
+    table.removed_dates = HashMap::new();
 
     for assets in batches(&(&table.checked - &table.dated)) {
         date(table, shared, account, &assets, 0..table.entries.len())?;
         table.dated |= assets;
+    }
+    Ok(())
+}
+
+/// Sets the missing times of an entry without reading sightings. A finding whose advisory or state has
+/// changed keeps its time, and any other is new.
+fn assume(table: &mut Table, position: usize, assets: &Numbers, now: Timestamp) {
+    let mut dates = std::mem::take(&mut table.entries[position].dates);
+    let entry = &table.entries[position];
+    let missing = |dates: &Dates| {
+        let known: Numbers = dates.all().iter().map(|(asset, _)| *asset).collect();
+        entry.copies.first().map(|own| (own & assets) - known).unwrap_or_default()
+    };
+
+    let keys =
+        std::iter::once(entry.key).chain(FindingKey::under_other_ids(entry.record.identity()));
+    for earlier in keys.filter_map(|key| table.removed_dates.get(&key)) {
+        dates.set(earlier.of(&missing(&dates)));
+    }
+
+    let unrecorded = |number| {
+        let asset = table.asset(number);
+        (number, FirstSeen::unrecorded(asset, &entry.record, asset.is_current(), now))
+    };
+    dates.set(missing(&dates).into_iter().map(unrecorded));
+    table.entries[position].dates = dates;
+}
+
+/// Replaces some of the assumed times with the recorded ones.
+fn confirm_assumed(
+    table: &mut Table,
+    shared: &Shared,
+    account: &AccountName,
+) -> Result<(), StateError> {
+    let next: Numbers = table.assumed.assets.iter().take(REPOSITORIES_PER_TURN).collect();
+    let positions = table.assumed.positions.clone();
+    date(table, shared, account, &(&next & &table.dated), positions.into_iter())?;
+
+    table.assumed.assets -= next;
+    if table.assumed.assets.is_empty() {
+        table.assumed = Additions::default();
     }
     Ok(())
 }

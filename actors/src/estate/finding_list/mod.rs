@@ -128,6 +128,8 @@ impl Estate {
     ) -> Result<FindingList, Fault> {
         let until = self.indexer.prepare_query(Some(account)).await?;
         let (mut cache, data) = self.updated(account, &query.assets, until).await?;
+        cache.queried_at = Some(tokio::time::Instant::now());
+
         let (grouping, dataset) = (query.grouping, data.clone());
         let has_corrections = !cache.inputs.corrections.is_empty();
         let mut list = off_thread(move || answer(&mut cache, query, dataset.as_deref())).await?;

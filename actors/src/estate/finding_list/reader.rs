@@ -145,7 +145,9 @@ impl Estate {
         read: impl FnOnce(&AssetReader<'_>) -> R + Send + 'static,
     ) -> Result<R, Fault> {
         let until = self.indexer.prepare_query(Some(account)).await?;
-        let (cache, data) = self.updated(account, &filter, until).await?;
+        let (mut cache, data) = self.updated(account, &filter, until).await?;
+        cache.queried_at = Some(tokio::time::Instant::now());
+
         let has_data = data.is_some();
         let has_kev_data = data.is_some_and(|data| data.enrichment().kev);
         off_thread(move || {

@@ -24,6 +24,14 @@ impl Table {
         predecessors.into_iter().map(|(_, key)| key).collect()
     }
 
+    /// Returns those of [`Self::predecessors`] that have an entry. Unlike the others, they need no hashing.
+    pub(super) fn known_predecessors(&self, entry: &Entry) -> Vec<FindingKey> {
+        let Some(lineage) = entry.record.identity().lineage() else { return Vec::new() };
+
+        let is_related = |it: &&Entry| self.package_names.contains(&lineage, &it.record.package);
+        self.in_other_packages(entry).filter(is_related).map(|other| other.key).collect()
+    }
+
     /// Returns true if an asset that has the entry lacks the finding `predecessor`.
     pub(super) fn has_replaced(&self, entry: &Entry, predecessor: FindingKey, asset: u32) -> bool {
         let mut earlier = self.in_other_packages(entry).filter(|other| other.key == predecessor);

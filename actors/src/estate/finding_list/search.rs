@@ -190,14 +190,14 @@ impl Estate {
     ) -> Result<Updated, Fault> {
         self.indexer.prepare_query(Some(account)).await?;
 
-        // `completed` also waits for the labels of all images, which a search does not need.
+        // `matched` also waits for the labels of all images, which a search does not need.
         let (cache, data) = self.updated(account, assets, Instant::now()).await?;
         if cache.feed_update.is_none() && cache.pending(&assets.select(&cache)).is_empty() {
             return Ok((cache, data));
         }
         drop(cache);
 
-        match timeout(SEARCH_MATCHING_TIMEOUT, self.completed(account, assets)).await {
+        match timeout(SEARCH_MATCHING_TIMEOUT, self.matched(account, assets)).await {
             Ok(updated) => updated,
             Err(_) => self.updated(account, assets, Instant::now()).await,
         }

@@ -13,8 +13,9 @@ use kedge_artifact::time::Timestamp;
 use kedge_estate::Numbers;
 use kedge_model::first_seen::{FindingKey, Seconds, Sighting, Update, Urgency};
 use kedge_state::row::StateError;
-use std::cell::LazyCell;
+use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::rc::Rc;
 
 /// What changed about a finding.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -100,6 +101,8 @@ struct Present {
 #[derive(Default)]
 struct Repository {
     known: Option<Vec<Sighting>>,
+    /// The findings that were removed from `known`, and are not in `present` either.
+    unchanged_count: usize,
     present: BTreeMap<FindingKey, Present>,
     has_assets: bool,
     /// Whether all current assets are checked. Otherwise an absent finding may still exist.
@@ -115,6 +118,14 @@ impl Repository {
             .binary_search_by_key(&key, |sighting| sighting.key)
             .ok()
             .map(|position| known[position])
+    }
+
+    /// Returns true if a finding that is present needs no change to its sighting.
+    fn is_unchanged(&self, known: Sighting, urgency: Urgency, now: Timestamp) -> bool {
+        known.gone_at.is_none()
+            && known.urgency.or(urgency) == known.urgency
+            && known.first_seen <= now.into()
+            && !self.departures.contains(&known.first_seen)
     }
 
     /// Returns the earliest sighting that a finding inherits from a replaced package.
@@ -195,12 +206,14 @@ pub(super) fn compare(
         let departures = known.iter().flatten().filter_map(|sighting| sighting.gone_at).collect();
         repositories.insert(
             name,
-            Repository { known, has_assets, is_complete, departures, present: BTreeMap::new() },
+            Repository { known, has_assets, is_complete, departures, ..Repository::default() },
         );
     }
 
-    add_findings(table, overlay, &assets, &current.running, clock.now, &mut repositories);
-    for (name, repository) in repositories {
+    let sorted_names: Vec<&str> = repositories.keys().copied().collect();
+    let findings = occurrences(table, &assets, &current.running, &sorted_names);
+    for ((name, mut repository), own) in repositories.into_iter().zip(findings) {
+        add_findings(table, overlay, &own, clock.now, &mut repository);
         changes.add_replacements(&repository);
         reconcile(name, repository, clock, changes);
     }
@@ -213,69 +226,118 @@ pub(super) fn compare(
     Ok(!(changed.is_empty() && names.is_empty()))
 }
 
-/// Adds the findings of `assets` to their repositories.
-fn add_findings(
-    table: &Table,
-    overlay: &Overlay,
+/// A finding in one asset.
+struct Occurrence<'a> {
+    key: FindingKey,
+    entry: &'a Entry,
+    /// The result of [`Table::predecessors`], which the assets of an entry share.
+    predecessors: Rc<OnceCell<Vec<FindingKey>>>,
+    asset: u32,
+    urgency: Urgency,
+}
+
+/// Returns the findings of `assets` in each of the sorted repositories, sorted by key.
+fn occurrences<'a>(
+    table: &'a Table,
     assets: &Numbers,
     running: &Numbers,
-    now: Timestamp,
-    repositories: &mut BTreeMap<&str, Repository>,
-) {
+    names: &[&str],
+) -> Vec<Vec<Occurrence<'a>>> {
+    let indexes_of = |number: u32| -> Vec<usize> {
+        let repositories = table.asset(number).repositories.iter();
+        repositories.filter_map(|name| names.binary_search(&name.as_str()).ok()).collect()
+    };
+    let places: BTreeMap<u32, (bool, Vec<usize>)> = assets
+        .iter()
+        .map(|number| (number, (running.contains(number), indexes_of(number))))
+        .collect();
+
     let padded = table.padded(assets);
-    let is_present = |it: &&Entry| it.record.state != State::Suppressed && it.is_in_any(&padded);
+    let is_present = |it: &&Entry| it.rating.state != State::Suppressed && it.is_in_any(&padded);
 
+    let mut all: Vec<Vec<Occurrence<'a>>> = names.iter().map(|_| Vec::new()).collect();
     for entry in table.entries.iter().filter(is_present) {
-        let record = &entry.record;
-        let predecessors = LazyCell::new(|| table.predecessors(entry));
+        let predecessors = Rc::default();
+        for asset in &entry.copies[0] & &padded {
+            let (is_running, indexes) = &places[&asset];
+            let urgency = entry.record.urgency(*is_running);
 
-        for number in &entry.copies[0] & &padded {
-            let asset = table.asset(number);
-            let urgency = record.urgency(running.contains(number));
-
-            for name in &asset.repositories {
-                let Some(repository) = repositories.get_mut(name.as_str()) else { continue };
-                let is_tracked = repository.known.is_some();
-                let first_seen = FirstSeen::unrecorded(asset, record, is_tracked, now);
-
-                if let Some(present) = repository.present.get_mut(&entry.key) {
-                    present.first_seen = present.first_seen.min(first_seen);
-                    present.urgency = present.urgency.or(urgency);
-                    present.assets.push(asset.digest);
-                    continue;
-                }
-
-                let is_unrecorded = is_tracked && repository.sighting(entry.key).is_none();
-                let former_keys = if is_unrecorded {
-                    FindingKey::under_other_ids(record.identity()).collect()
-                } else {
-                    Vec::new()
-                };
-                let is_replaced = |key| table.has_replaced(entry, key, number);
-                let predecessor =
-                    repository.predecessor(entry.key, || predecessors.as_slice(), is_replaced);
-                let replaced = if is_unrecorded {
-                    repository.last_replaced(&predecessors, is_replaced)
-                } else {
-                    Vec::new()
-                };
-                let has_lost_waiver =
-                    replaced.iter().any(|old| was_waived(table, overlay, entry, *old, number));
-
-                let assets = vec![asset.digest];
-                let present = Present {
-                    first_seen,
+            for index in indexes {
+                let predecessors = Rc::clone(&predecessors);
+                all[*index].push(Occurrence {
+                    key: entry.key,
+                    entry,
+                    predecessors,
+                    asset,
                     urgency,
-                    assets,
-                    former_keys,
-                    predecessor,
-                    replaced,
-                    has_lost_waiver,
-                };
-                repository.present.insert(entry.key, present);
+                });
             }
         }
     }
+
+    all.iter_mut().for_each(|own| own.sort_by_key(|it| it.key));
+    all
+}
+
+/// Adds the findings of a repository's assets. Those that agree with their sightings, which are nearly
+/// all, are only counted.
+fn add_findings(
+    table: &Table,
+    overlay: &Overlay,
+    occurrences: &[Occurrence<'_>],
+    now: Timestamp,
+    repository: &mut Repository,
+) {
+    let is_tracked = repository.known.is_some();
+    let mut unchanged = Vec::new();
+
+    for same in occurrences.chunk_by(|a, b| a.key == b.key) {
+        let Occurrence { key, entry, asset: number, urgency, .. } = same[0];
+        let urgency = same.iter().fold(urgency, |all, it| all.or(it.urgency));
+        let sighting = repository.sighting(key);
+        if sighting.is_some_and(|known| repository.is_unchanged(known, urgency, now)) {
+            unchanged.push(key);
+            continue;
+        }
+
+        let is_unrecorded = is_tracked && sighting.is_none();
+        let former_keys = if is_unrecorded {
+            FindingKey::under_other_ids(entry.record.identity()).collect()
+        } else {
+            Vec::new()
+        };
+
+        let predecessors =
+            || same[0].predecessors.get_or_init(|| table.predecessors(entry)).as_slice();
+        let is_replaced = |key| table.has_replaced(entry, key, number);
+        let predecessor = repository.predecessor(key, predecessors, is_replaced);
+        let replaced = if is_unrecorded {
+            repository.last_replaced(predecessors(), is_replaced)
+        } else {
+            Vec::new()
+        };
+        let has_lost_waiver =
+            replaced.iter().any(|old| was_waived(table, overlay, entry, *old, number));
+
+        let unrecorded = |it: &Occurrence<'_>| {
+            FirstSeen::unrecorded(table.asset(it.asset), &it.entry.record, is_tracked, now)
+        };
+        let present = Present {
+            first_seen: same.iter().map(unrecorded).fold(FirstSeen::LATEST, Ord::min),
+            urgency,
+            assets: same.iter().map(|it| table.asset(it.asset).digest).collect(),
+            former_keys,
+            predecessor,
+            replaced,
+            has_lost_waiver,
+        };
+        repository.present.insert(key, present);
+    }
+
+    if let Some(known) = &mut repository.known {
+        known.retain(|sighting| unchanged.binary_search(&sighting.key).is_err());
+    }
+    repository.unchanged_count = unchanged.len();
 }
 
 /// Returns true if a decision or a statement closed the finding `predecessor` in an asset's
@@ -327,7 +389,8 @@ fn rename(
 
 fn reconcile(name: &str, repository: Repository, clock: Clock, changes: &mut SightingChanges) {
     let Clock { now, guarded } = clock;
-    let Repository { known, mut present, has_assets, is_complete, .. } = repository;
+    let Repository { known, unchanged_count, mut present, has_assets, is_complete, .. } =
+        repository;
     let is_tracked = known.is_some();
     let mut known = known.unwrap_or_default();
     let mut update = Update { repository: name.to_owned(), ..Update::default() };
@@ -370,7 +433,7 @@ fn reconcile(name: &str, repository: Repository, clock: Clock, changes: &mut Sig
             changes.news.push((old.key, novelty, assets));
         }
     }
-    let room = SIGHTINGS_PER_REPOSITORY_MAX.saturating_sub(known.len());
+    let room = SIGHTINGS_PER_REPOSITORY_MAX.saturating_sub(known.len() + unchanged_count);
     for (key, Present { first_seen, urgency, assets, .. }) in present.into_iter().take(room) {
         let (at, is_estimate) = (first_seen.at(), first_seen.is_estimate());
         update.put.push(Sighting { key, first_seen: at, is_estimate, gone_at: None, urgency });
@@ -454,7 +517,7 @@ mod tests {
             present,
             has_assets,
             is_complete,
-            departures: BTreeSet::new(),
+            ..Repository::default()
         };
         let mut changes = SightingChanges::default();
         reconcile(

@@ -2,6 +2,7 @@
 
 use super::asset::{Asset, AssetKind};
 use super::coverage::UNCHECKED_PACKAGE;
+use super::dates::{Additions, Dates};
 use super::entry::Entry;
 use super::evidence::unread::UnreadByAsset;
 use super::record::{Adjustment, Match, Record};
@@ -13,9 +14,9 @@ use kedge_assess::NameBits;
 use kedge_estate::Numbers;
 use kedge_feeds::dataset::Dataset;
 use kedge_matcher::highest_epss;
-use kedge_model::first_seen::{PackageName, PackageNames};
+use kedge_model::first_seen::{FindingKey, PackageName, PackageNames};
 use parking_lot::Mutex;
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, HashMap};
 use std::hash::Hash;
 use std::sync::Arc;
 
@@ -67,8 +68,12 @@ pub(super) struct Table {
     pub(super) stable: Numbers,
     /// The checked assets whose first-seen times are in `entries`, apart from `undated`.
     pub(super) dated: Numbers,
-    /// Entries that were added to dated assets, and those assets.
-    pub(super) undated: (BTreeSet<usize>, Numbers),
+    /// The entries that were added to dated assets.
+    pub(super) undated: Additions,
+    /// Additions to many assets, whose times are assumed until their sightings are read.
+    pub(super) assumed: Additions,
+    /// The times of the findings that left dated assets, until the additions are dated.
+    pub(super) removed_dates: HashMap<FindingKey, Dates>,
     /// The checked assets that were compared with the recorded sightings while they were current.
     pub(super) compared: Numbers,
     /// Those that were compared while they were running.
@@ -393,8 +398,8 @@ impl Table {
     /// Adds one finding to each of the assets. See [`Entry::open_under`] for `open_under`.
     pub(super) fn add(&mut self, position: usize, assets: &Numbers, open_under: Option<NameBits>) {
         if !assets.is_disjoint(&self.dated) {
-            self.undated.0.insert(position);
-            self.undated.1 |= assets;
+            self.undated.positions.insert(position);
+            self.undated.assets |= assets;
         }
 
         self.entries[position].add(assets, open_under, &self.counted);
@@ -402,7 +407,10 @@ impl Table {
 
     /// Removes one finding from each of the assets.
     pub(super) fn remove(&mut self, position: usize, assets: &Numbers) {
-        self.entries[position].remove(assets, &self.counted);
+        let entry = &mut self.entries[position];
+        self.removed_dates.entry(entry.key).or_default().set(entry.dates.of(assets));
+
+        entry.remove(assets, &self.counted);
     }
 
     /// Switches to a generation whose matches the table already has, and looks up its scores.
@@ -432,7 +440,8 @@ impl Table {
         let old = std::mem::take(&mut self.entries).into_iter();
         let moved: Vec<Option<usize>> =
             old.map(|entry| (!entry.copies.is_empty()).then(|| self.push(entry))).collect();
-        self.undated.0 = self.undated.0.iter().filter_map(|old| moved[*old]).collect();
+        self.undated.move_entries(&moved);
+        self.assumed.move_entries(&moved);
         self.shared.move_entries(&moved);
     }
 }

@@ -1,5 +1,6 @@
 //! The operations of triage that need the findings table: decisions, teams and first-seen times.
 
+use super::cache::Cache;
 use super::coverage::AssetCoverage;
 use super::filter::AssetFilter;
 use super::query::FindingQuery;
@@ -7,6 +8,7 @@ use super::record::State;
 use super::selection::{self, Proposal, RequestedFindings};
 use super::sightings::{self, Clock, CurrentAssets, SightingChanges};
 use super::teams::{TeamReport, Teams};
+use super::update::background_turn;
 use crate::checks::decisions::CoverageIndex;
 use crate::estate::{Estate, off_thread};
 use crate::limits::{INDEX_WAIT_TIMEOUT, SIGHTING_CHANGES_AT_A_TIME};
@@ -117,12 +119,11 @@ impl Estate {
 
         let mut has_more = data.is_some();
         while has_more && changes.size() < SIGHTING_CHANGES_AT_A_TIME {
-            // Queries can read the table between batches.
-            let mut cache = self.cache(account).await;
+            let cache = self.cache(account).await;
             let (shared, account) = (Arc::clone(&self.indexer.shared), account.clone());
             let assets = assets.clone();
             let clock = Clock { now: self.steady_now()?, guarded: shared.guarded_now()? };
-            let compare = move || {
+            let compare = move |cache: &mut Cache| {
                 let running = assets.running_assets(&cache.table);
                 let current = CurrentAssets { all: assets.current(&cache.table), running };
                 let empty = std::mem::take(&mut cache.dates.empty_repositories);
@@ -132,10 +133,10 @@ impl Estate {
                         .read(|it| kedge_state::first_seen::of_repository(it, &account, name))
                 };
                 let has_more =
-                    sightings::compare(&mut cache, (&current, empty), read, clock, &mut changes)?;
+                    sightings::compare(cache, (&current, empty), read, clock, &mut changes)?;
                 Ok((changes, has_more))
             };
-            (changes, has_more) = off_thread(compare).await?;
+            (changes, has_more) = background_turn(cache, compare).await?;
         }
         changes.has_more = has_more;
 

@@ -8,7 +8,7 @@ use super::from_index::IndexMatcher;
 use super::loader::Loader;
 use super::stored::{self, StoredTable};
 use crate::estate::{Estate, off_thread};
-use crate::limits::{FEED_UPDATE_WAIT, MATCHING_TURN};
+use crate::limits::{FEED_UPDATE_WAIT, IMAGES_AT_A_TIME, MATCHING_TURN, TABLE_IN_USE};
 use crate::runtime::fault::Fault;
 use kedge_artifact::digest::Digest;
 use kedge_estate::Numbers;
@@ -113,9 +113,14 @@ impl Estate {
             return Ok(false);
         };
 
+        // All packages of an account would displace those that are in use from the cache.
+        let row_cache =
+            (images.len() <= IMAGES_AT_A_TIME).then(|| self.matcher.row_cache(Some(&data)));
+
         let indexer = Arc::clone(&self.indexer);
         off_thread(move || {
-            let found = IndexMatcher::new(&indexer.index, &data, &inputs, &images).match_all()?;
+            let matcher = IndexMatcher::new(&indexer.index, &data, &inputs, &images);
+            let found = matcher.with_cache(row_cache).match_all()?;
 
             let mut cache = lock.blocking_lock();
             let has_same_data = cache.table.data.as_ref().is_some_and(|it| Arc::ptr_eq(it, &data));
@@ -129,9 +134,29 @@ impl Estate {
         .await
     }
 
+    /// Like [`Self::matched`], and then reads all first-seen times that are assumed or outdated.
+    pub(super) async fn completed(
+        &self,
+        account: &AccountName,
+        filter: &AssetFilter,
+    ) -> Result<Updated, Fault> {
+        loop {
+            let (cache, data) = self.matched(account, filter).await?;
+            if !cache.dates.has_backlog(&cache.table) {
+                return Ok((cache, data));
+            }
+
+            let Loader { indexer, account, .. } = self.loader(account);
+            let date = move |cache: &mut Cache| {
+                Ok(cache.dates.take_turn(&mut cache.table, &indexer.shared, &account)?)
+            };
+            background_turn(cache, date).await?;
+        }
+    }
+
     /// Waits for a feed update, and matches the selected assets for as long as that makes progress.
     /// Works in short turns, between which queries can read the table.
-    pub(super) async fn completed(
+    pub(super) async fn matched(
         &self,
         account: &AccountName,
         filter: &AssetFilter,
@@ -144,11 +169,6 @@ impl Estate {
                 drop(cache);
                 finished.await;
                 earlier = u64::MAX;
-                continue;
-            }
-
-            if cache.dates.has_backlog() {
-                date_backlog(cache, self.loader(account)).await?;
                 continue;
             }
 
@@ -242,13 +262,20 @@ impl Estate {
     }
 }
 
-/// Reads some of the changed first-seen times, and unlocks the table.
-async fn date_backlog(mut cache: Locked, loader: Loader) -> Result<(), Fault> {
-    off_thread(move || {
-        let Cache { dates, table, .. } = &mut *cache;
-        Ok(dates.take_turn(table, &loader.indexer.shared, &loader.account)?)
-    })
-    .await
+/// Runs one step of long work, and unlocks the table. While users are reading it, the work then pauses for
+/// as long as the step took. Each of a page's many queries would otherwise wait for a step.
+pub(super) async fn background_turn<R: Send + 'static>(
+    mut cache: Locked,
+    step: impl FnOnce(&mut Cache) -> Result<R, Fault> + Send + 'static,
+) -> Result<R, Fault> {
+    let started = Instant::now();
+    let is_in_use = cache.queried_at.is_some_and(|at| at.elapsed() < TABLE_IN_USE);
+
+    let result = off_thread(move || step(&mut cache)).await;
+    if is_in_use {
+        tokio::time::sleep(started.elapsed()).await;
+    }
+    result
 }
 
 /// The next step toward a table that covers the selected assets.

@@ -5,7 +5,7 @@
 
 use crate::images::imported::{encode_parsed, parse};
 use crate::runtime::fault::Fault;
-use crate::runtime::sandboxed::Function;
+use crate::runtime::sandboxed::{Function, reserve_for};
 use crate::runtime::shared::{Shared, blocking};
 use kedge_artifact::attestation::Kind;
 use kedge_artifact::digest::Digest;
@@ -99,6 +99,8 @@ async fn parsed_sbom(shared: &Shared, blob: Digest) -> Result<Result<Sbom, Strin
         return Ok(known);
     }
     let (cache, bytes) = (shared.cache.clone(), shared.get_document(blob).await?);
+    let _reserved = reserve_for(&options, &bytes).await;
+
     let read = move || match parse(Function::ParseAttachedSbom, &options, bytes) {
         Ok(sbom) => {
             cache.put(&key, &native::to_bytes(&sbom));

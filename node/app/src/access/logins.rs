@@ -176,6 +176,11 @@ async fn exchange(
     let TokenRequest { grant_type, username, password, client_id: _, refresh_token } =
         read_form(&body);
     let invalid = "the user name, password, API key or refresh token is invalid or expired";
+
+    // A new password or key may not have reached this node yet. A token also serves stale reads, so it is
+    // issued without a quorum too. Each use checks its credential again.
+    let _ = cx.confirm().await;
+
     let mut login = LoginAttempt::Refused;
     let issued = match grant_type.as_deref().unwrap_or("password") {
         "password" => {

@@ -48,6 +48,10 @@ async fn begin_session(
     BeginSession { body }: BeginSession,
 ) -> Result<Response, AppError> {
     let SessionRequest { username, password } = body;
+
+    // The route needs no login, so the server has not confirmed that this node has the newest password.
+    cx.confirm().await?;
+
     (request.record_login)(LoginAttempt::RefusedUser(username.clone()));
     let source = request.client.address;
     let identity = authentication::authenticate(cx, &username, password.expose(), source).await?;

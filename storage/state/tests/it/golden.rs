@@ -16,6 +16,7 @@ use kedge_model::job::JobKind;
 use kedge_model::registry::RegistryKind;
 use kedge_model::tokens::{Epoch, JobId, NodeId};
 use kedge_state::encode_entry;
+use kedge_storage::codec;
 use kedge_storage::keyspaces::Keyspace;
 use kedge_storage::kv::View;
 
@@ -246,4 +247,18 @@ fn check_commands(world: &World, commands: &[Command], file: &str) {
     let path = format!("{}/testdata/{file}", env!("CARGO_MANIFEST_DIR"));
     let expected = std::fs::read_to_string(&path).unwrap_or_default();
     assert_eq!(found, expected, "the format of the log changed; expected {path}");
+}
+
+#[test]
+fn a_digest_is_stored_as_its_bytes() {
+    // The encoding reads them as floats, so these include a signaling NaN, a quiet one and a negative zero.
+    let words = [0x7ff0_0000_0000_0001_u64, u64::MAX, 1 << 63, 0x0102_0304_0506_0708];
+    let bytes = words.map(u64::to_le_bytes).concat();
+    let digest = Digest::from_bytes(bytes.clone().try_into().unwrap());
+
+    let mut encoded = Vec::new();
+    codec::encode_message("digest", &digest, &mut encoded).unwrap();
+
+    assert_eq!(encoded, bytes);
+    assert_eq!(codec::decode_message("digest", &encoded), Ok(digest));
 }

@@ -6,7 +6,8 @@
 //! The child reads three little-endian `u64` (memory limit, CPU limit, input length) and the input
 //! from standard input, and writes its result to standard output.
 
-use super::{Isolation, host, sandbox};
+use super::{ChildBudget, Isolation, host, sandbox};
+use crate::limits::CALL_MEMORY_BYTES_MIN;
 use std::io::{self, Read, Write as _};
 use std::os::unix::process::ExitStatusExt as _;
 use std::process::{Child, ExitCode, Stdio};
@@ -17,6 +18,13 @@ pub enum CallError {
     /// The child exceeded its memory limit, overflowed its stack, or returned too much output.
     #[error("memory limit exceeded")]
     Memory,
+    /// The child got less than its memory limit, and that was not enough.
+    #[error(
+        "the node's container has only {} MiB of free memory; try again later, or raise its memory \
+         limit",
+        .free_bytes >> 20
+    )]
+    ContainerFull { free_bytes: u64 },
     /// The child exceeded its CPU limit.
     #[error("CPU time limit exceeded")]
     Cpu,
@@ -32,16 +40,24 @@ pub fn call(
     input: impl AsRef<[u8]>,
     output_bytes_max: u64,
 ) -> Result<Vec<u8>, CallError> {
+    let free_bytes = isolation.container.free_bytes().unwrap_or(u64::MAX);
+    let memory_bytes = isolation.budget.memory_bytes.min(free_bytes.max(CALL_MEMORY_BYTES_MIN));
+    let is_reduced = memory_bytes < isolation.budget.memory_bytes;
+
+    let budget = ChildBudget { memory_bytes, ..isolation.budget };
     let mut command = host::command(isolation);
     let mut child =
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn()?;
-    let output = exchange(&mut child, isolation, input, output_bytes_max);
+    let output = exchange(&mut child, budget, input, output_bytes_max);
     let status = child.wait()?;
     match (output, status.signal()) {
         (Ok(output), _) if output.len() as u64 > output_bytes_max => Err(CallError::Memory),
         (Ok(output), _) if status.success() => Ok(output),
         (_, Some(libc::SIGXCPU)) => Err(CallError::Cpu),
         // The runtime aborts on a failed allocation and on a stack overflow.
+        (_, Some(libc::SIGABRT | libc::SIGSEGV)) if is_reduced => {
+            Err(CallError::ContainerFull { free_bytes })
+        }
         (_, Some(libc::SIGABRT | libc::SIGSEGV)) => Err(CallError::Memory),
         (_, _) => Err(io::Error::other(status.to_string()).into()),
     }
@@ -51,13 +67,12 @@ pub fn call(
 /// uses either pipe exits.
 fn exchange(
     child: &mut Child,
-    isolation: &Isolation,
+    budget: ChildBudget,
     input: impl AsRef<[u8]>,
     output_bytes_max: u64,
 ) -> io::Result<Vec<u8>> {
     let pipes = child.stdin.take().zip(child.stdout.take());
     let (mut stdin, stdout) = pipes.ok_or_else(|| io::Error::other("the child has no pipes"))?;
-    let budget = isolation.budget;
     let header = [budget.memory_bytes, budget.cpu_seconds, input.as_ref().len() as u64];
     stdin.write_all(header.map(u64::to_le_bytes).as_flattened())?;
     stdin.write_all(input.as_ref())?;

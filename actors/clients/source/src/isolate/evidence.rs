@@ -12,6 +12,8 @@ pub enum End {
     Exit(i32),
     /// The parent killed it for exceeding its memory budget.
     Memory,
+    /// The parent killed it, because their container was about to reach its memory limit.
+    ContainerFull,
     /// It sent an invalid reply.
     InvalidReply,
 }
@@ -42,6 +44,7 @@ impl Crash {
     pub fn code(&self) -> &'static str {
         match self.end {
             _ if self.is_memory() => "analysis_out_of_memory",
+            End::ContainerFull => "analysis_out_of_memory",
             End::Signal(libc::SIGXCPU) => "analysis_out_of_time",
             End::Signal(libc::SIGSYS) => "analysis_forbidden_call",
             End::Signal(_) | End::Exit(_) | End::InvalidReply | End::Memory => "analysis_crashed",
@@ -49,10 +52,10 @@ impl Crash {
     }
 
     /// Returns true if a retry may succeed, which is only when the child was killed externally, for
-    /// example by the OOM killer.
+    /// example by the OOM killer, or when other work had filled the container.
     #[must_use]
     pub const fn is_transient(&self) -> bool {
-        matches!(self.end, End::Signal(libc::SIGKILL | libc::SIGTERM))
+        matches!(self.end, End::Signal(libc::SIGKILL | libc::SIGTERM) | End::ContainerFull)
     }
 }
 
@@ -72,6 +75,11 @@ impl fmt::Display for Crash {
                     write!(f, " ({name})")?;
                 }
             }
+            End::ContainerFull => write!(
+                f,
+                "the analysis process was stopped because the container is nearly out of memory; \
+                 raise its memory limit"
+            )?,
             End::Exit(code) => write!(f, "the analysis process exited with code {code}")?,
             End::InvalidReply | End::Memory => {
                 write!(f, "the analysis process sent an invalid response and was terminated")?;

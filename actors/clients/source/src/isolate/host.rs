@@ -5,7 +5,8 @@ use super::Isolation;
 use super::evidence::{Crash, End, end_of, printable};
 use super::wire::{Order, Outcome, Reply, Sandbox, WireLimits, read_reply, send_order};
 use crate::error::TargetError;
-use crate::limits::{CHILD_STDERR_BYTES_MAX, CHILD_WATCH_INTERVAL};
+use crate::limits::{ANALYSIS_BYTES_MIN, CHILD_STDERR_BYTES_MAX, CHILD_WATCH_INTERVAL};
+use crate::memory::ContainerMemory;
 use kedge_layers::decode::Encoding;
 use kedge_layers::layer::{LayerExpectation, LayerFacts, Limits};
 use std::collections::HashMap;
@@ -16,8 +17,8 @@ use std::os::fd::{AsFd as _, OwnedFd};
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt as _;
 use std::process::{Child, ChildStderr, Command, Stdio};
-use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use tokio::sync::oneshot;
 
 /// The reason why a child returned no facts.
@@ -70,9 +71,10 @@ struct Shared {
     process: Mutex<Child>,
     desk: Mutex<PendingRequests>,
     peak_bytes: AtomicU64,
-    /// The parent killed the child for exceeding its memory budget.
-    is_over_budget: AtomicBool,
+    /// Set if the parent killed the child because of its memory.
+    stopped: OnceLock<End>,
     memory_bytes: u64,
+    container: ContainerMemory,
 }
 
 impl Shared {
@@ -117,7 +119,7 @@ impl Host {
         // The kernel kills a child when the thread that spawned it exits, so the same thread spawns
         // and supervises it.
         let stay = move || match spawn(&isolation, theirs) {
-            Ok(process) => supervise(process, isolation.budget.memory_bytes, answers, ready),
+            Ok(process) => supervise(process, &isolation, answers, ready),
             Err(error) => {
                 let _ = ready.send(Err(Failure::Start(error)));
             }
@@ -199,17 +201,19 @@ type Started = Result<(Arc<Shared>, Sandbox), Failure>;
 /// Handles a child's replies until it exits.
 fn supervise(
     mut process: Child,
-    memory_bytes: u64,
+    isolation: &Isolation,
     answers: UnixStream,
     ready: oneshot::Sender<Started>,
 ) {
     let words = process.stderr.take();
+    let memory_bytes = isolation.budget.memory_bytes;
     let shared = Arc::new(Shared {
         process: Mutex::new(process),
         desk: Mutex::default(),
         peak_bytes: AtomicU64::new(0),
-        is_over_budget: AtomicBool::new(false),
+        stopped: OnceLock::new(),
         memory_bytes,
+        container: isolation.container.clone(),
     });
     let mut answers = BufReader::with_capacity(crate::limits::CHILD_PIPE_BYTES, answers);
     let mut ready = Some(ready);
@@ -234,7 +238,7 @@ fn supervise(
     };
     shared.kill();
     let status = shared.process().wait();
-    let how = end.or_else(|| shared.is_over_budget.load(Ordering::Relaxed).then_some(End::Memory));
+    let how = end.or_else(|| shared.stopped.get().copied());
     let how = how.unwrap_or_else(|| status.map_or(End::Exit(-1), end_of));
     let mut desk = shared.desk();
     let mut reading: Vec<String> = desk.waiting.values().map(|(name, _)| name.clone()).collect();
@@ -286,17 +290,24 @@ async fn watch(shared: Arc<Shared>) {
     }
 }
 
-/// Kills the child if it exceeds its memory budget. Breaks once the child is gone.
+/// Kills the child if it exceeds its memory budget or fills the container. Breaks once the child is gone.
 fn check_memory(shared: &Shared) -> ControlFlow<()> {
     let path = format!("/proc/{}/status", shared.process().id());
     // Reading procfs does not block on a disk.
     let Ok(status) = std::fs::read_to_string(path) else { return ControlFlow::Break(()) };
     let Some(held) = resident(&status, "VmHWM:") else { return ControlFlow::Continue(()) };
     shared.peak_bytes.fetch_max(held, Ordering::Relaxed);
-    if held <= shared.memory_bytes {
+
+    // Stopping a small child would free little, and a node that is always full would analyze nothing.
+    let end = if held > shared.memory_bytes {
+        End::Memory
+    } else if held > ANALYSIS_BYTES_MIN && shared.container.free_bytes() == Some(0) {
+        End::ContainerFull
+    } else {
         return ControlFlow::Continue(());
-    }
-    shared.is_over_budget.store(true, Ordering::Relaxed);
+    };
+
+    let _ = shared.stopped.set(end);
     shared.kill();
     ControlFlow::Break(())
 }

@@ -21,6 +21,7 @@ pub use wire::{ChildBudget, Sandbox};
 
 use crate::error::TargetError;
 use crate::limits::{CHILD_CPU_SECONDS, CHILD_MEMORY_BYTES, CHILD_PIPE_BYTES};
+use crate::memory::ContainerMemory;
 use crate::pipeline::Job;
 use host::{Failure, Host};
 use kedge_artifact::digest::Digest;
@@ -41,6 +42,8 @@ pub struct Isolation {
     pub arguments: Vec<OsString>,
     /// The child's resource limits.
     pub budget: ChildBudget,
+    /// A child is stopped before it fills the container.
+    pub container: ContainerMemory,
 }
 
 impl Default for ChildBudget {
@@ -54,7 +57,8 @@ impl Isolation {
     #[must_use]
     pub fn this_program(arguments: &[&str], budget: ChildBudget) -> Self {
         let arguments = arguments.iter().map(OsString::from).collect();
-        Self { program: "/proc/self/exe".into(), arguments, budget }
+        let container = ContainerMemory::default();
+        Self { program: "/proc/self/exe".into(), arguments, budget, container }
     }
 
     /// Starts a child and returns the sandbox features that are available on this machine.

@@ -7,8 +7,8 @@ use kedge_layers::layer::{LayerError, LayerFacts};
 use kedge_source::isolate::child::{self, ChildLayer};
 use kedge_source::isolate::{Crash, End};
 use kedge_source::{
-    AnalyzeOptions, ChildBudget, ImageSource, Isolation, NoCache, OciLayoutSource, Progress,
-    TargetAnalysis, TargetError, analyze, quiet,
+    AnalyzeOptions, ChildBudget, ContainerMemory, ImageSource, Isolation, NoCache, OciLayoutSource,
+    Progress, TargetAnalysis, TargetError, analyze, quiet,
 };
 use seccompiler::{BpfProgram, SeccompAction, SeccompFilter};
 use std::collections::BTreeMap;
@@ -88,12 +88,16 @@ fn with_word(store: &mut Store, word: &[u8]) -> Put {
 }
 
 async fn fate(word: &str, budget: ChildBudget) -> TargetError {
+    fate_with(word, isolated(budget)).await
+}
+
+async fn fate_with(word: &str, options: AnalyzeOptions) -> TargetError {
     let mut store = Store::default();
     let root = with_word(&mut store, word.as_bytes());
     let folder = tempfile::tempdir().unwrap();
     let path = store.layout(folder.path(), &[root.json()]);
     let source = Arc::new(OciLayoutSource::new(path, None));
-    analyze(source, Arc::new(NoCache), isolated(budget), quiet()).await.unwrap_err()
+    analyze(source, Arc::new(NoCache), options, quiet()).await.unwrap_err()
 }
 
 fn crash(error: TargetError) -> Arc<Crash> {
@@ -209,6 +213,28 @@ async fn a_child_gets_no_more_than_its_budget() {
         );
         assert!(error.to_string().contains("more than 128 MiB"), "{error}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_growing_child_in_a_full_container_is_stopped_and_can_be_retried() {
+    let root = tempfile::tempdir().unwrap();
+    for (name, content) in [
+        ("proc/self/cgroup", "0::/\n"),
+        ("sys/fs/cgroup/memory.max", "2147483648\n"),
+        ("sys/fs/cgroup/memory.stat", "anon 2000000000\n"),
+    ] {
+        let path = root.path().join(name);
+        std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+        std::fs::write(path, content).unwrap();
+    }
+
+    let container = ContainerMemory::detect(root.path());
+    let budget = ChildBudget { memory_bytes: 4 << 30, ..ChildBudget::default() };
+    let isolation = Some(Isolation { container, ..isolation(budget) });
+    let error = fate_with("grow", AnalyzeOptions { isolation, ..options(2) }).await;
+
+    assert!(error.is_transient(), "{error}");
+    assert_eq!(crash(error).end, End::ContainerFull);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

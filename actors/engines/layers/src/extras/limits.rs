@@ -70,3 +70,6 @@ pub const ACCOUNT_FIELD_BYTES_MAX: usize = 1024;
 
 /// Length of a malware signature's name.
 pub const SIGNATURE_BYTES_MAX: usize = 256;
+
+/// Bytes that a process searches for secrets before it builds the faster automaton, which takes about as long.
+pub const SECRET_NFA_BYTES_MAX: usize = 1 << 20;

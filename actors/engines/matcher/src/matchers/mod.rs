@@ -91,6 +91,30 @@ impl<'a> Context<'a> {
         }
     }
 
+    /// Describes the facts that apply to all packages. Returns `None` if the distribution's data
+    /// depends on the IDs of packages.
+    pub(crate) fn setting(&self) -> Option<String> {
+        let Self {
+            distro,
+            uses_nvd_for_os,
+            has_stdlib,
+            matches_development,
+            matches_kernel_headers,
+            system,
+            without_data,
+            // These are about single packages. See [`crate::reuse::ResultKeys::of`].
+            cpes: _,
+            programs: _,
+            owners: _,
+        } = self;
+        if distro.is_some_and(|distro| distro.layered.has_packages()) {
+            return None;
+        }
+
+        let flags = [uses_nvd_for_os, has_stdlib, matches_development, matches_kernel_headers];
+        Some(format!("{distro:?} {flags:?} {system:?} {without_data:?}"))
+    }
+
     /// Returns true for a development dependency that is matched only against malware.
     pub(crate) const fn matches_only_malware(&self, package: &Package) -> bool {
         package.development && !self.matches_development

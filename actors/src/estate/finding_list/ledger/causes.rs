@@ -112,14 +112,27 @@ fn add_renames(
     earlier_keys: &EarlierKeys,
 ) {
     let known: HashSet<u32> = earlier_keys.values().flatten().copied().collect();
+    let has_lost_keys = |position: &usize| {
+        earlier_keys[position].iter().any(|key| groups[*position].count(*key).is_none())
+    };
+    let shrunk: HashSet<usize> = earlier_keys.keys().copied().filter(has_lost_keys).collect();
+    let in_shrunk = changed.iter().filter(|number| shrunk.contains(&positions[*number as usize]));
+    let in_shrunk = table.padded(&in_shrunk.collect());
+
     let changed = table.padded(changed);
     let is_present =
         |entry: &&Entry| entry.record.state != State::Suppressed && entry.is_in_any(&changed);
 
     for entry in table.entries.iter().filter(is_present) {
         let key = entry.key.short();
-        let former_keys =
-            FindingKey::under_other_ids(entry.record.identity()).chain(table.predecessors(entry));
+
+        // A group that still has all its earlier findings has an entry for each of them.
+        let predecessors = if entry.is_in_any(&in_shrunk) {
+            table.predecessors(entry)
+        } else {
+            table.known_predecessors(entry)
+        };
+        let former_keys = FindingKey::under_other_ids(entry.record.identity()).chain(predecessors);
 
         for former in former_keys.filter(|former| known.contains(&former.short())) {
             for number in &entry.copies[0] & &changed {

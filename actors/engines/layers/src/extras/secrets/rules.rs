@@ -1,7 +1,7 @@
 //! Parses, validates and compiles secret rules.
 
 use super::check::Check;
-use crate::extras::limits::{REGEX_BYTES_MAX, RULES_BYTES_MAX, RULES_MAX};
+use crate::extras::limits::{REGEX_BYTES_MAX, RULES_BYTES_MAX, RULES_MAX, SECRET_NFA_BYTES_MAX};
 use aho_corasick::{AhoCorasick, AhoCorasickKind, MatchKind};
 use kedge_artifact::digest::Digest;
 use regex::bytes::{RegexSet, RegexSetBuilder};
@@ -9,6 +9,7 @@ use regex_automata::meta::Regex;
 use regex_automata::util::syntax;
 use serde::Deserialize;
 use std::collections::HashSet;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, LazyLock, OnceLock};
 
 const BUILTIN: &str = include_str!("../../../data/secrets.toml");
@@ -16,8 +17,7 @@ const BUILTIN: &str = include_str!("../../../data/secrets.toml");
 /// A compiled set of rules.
 pub struct SecretSearch {
     pub(crate) rules: Vec<Rule>,
-    /// Finds all keywords of all rules.
-    pub(crate) keywords: AhoCorasick,
+    pub(crate) keywords: Keywords,
     /// Rule indexes for each keyword.
     pub(crate) of_keyword: Vec<Vec<u16>>,
     examples: Examples,
@@ -25,6 +25,34 @@ pub struct SecretSearch {
     pub(crate) skipped: RegexSet,
     without: Vec<String>,
     version: String,
+}
+
+/// Finds all keywords of all rules.
+pub(crate) struct Keywords {
+    words: Vec<String>,
+    /// Builds ten times as fast as `dfa`, which each image's process would otherwise wait for.
+    nfa: AhoCorasick,
+    dfa: OnceLock<Option<AhoCorasick>>,
+    searched_bytes: AtomicUsize,
+}
+
+impl Keywords {
+    fn new(words: Vec<String>) -> Result<Self, RulesError> {
+        let nfa = automaton(&words, false, AhoCorasickKind::ContiguousNFA)?;
+        Ok(Self { words, nfa, dfa: OnceLock::new(), searched_bytes: AtomicUsize::new(0) })
+    }
+
+    /// Returns the automaton with which to search the next `bytes`. Both have the same matches.
+    pub(crate) fn automaton_for(&self, bytes: usize) -> &AhoCorasick {
+        if self.dfa.get().is_none()
+            && self.searched_bytes.fetch_add(bytes, Ordering::Relaxed) < SECRET_NFA_BYTES_MAX
+        {
+            return &self.nfa;
+        }
+
+        let build = || automaton(&self.words, false, AhoCorasickKind::DFA).ok();
+        self.dfa.get_or_init(build).as_ref().unwrap_or(&self.nfa)
+    }
 }
 
 /// Words that mark a value as an example. Compiled lazily, because most images have no candidates
@@ -183,7 +211,7 @@ impl SecretSearch {
         }
         Ok(Self {
             rules,
-            keywords: automaton(&keywords, false)?,
+            keywords: Keywords::new(keywords)?,
             of_keyword,
             examples: Examples { words: examples.to_vec(), compiled: OnceLock::new() },
             // Unicode classes take ten times as long to compile.
@@ -230,7 +258,7 @@ impl SecretSearch {
 impl Examples {
     fn compile(&self) -> Result<&AhoCorasick, RulesError> {
         if self.compiled.get().is_none() {
-            let _ = self.compiled.set(automaton(&self.words, true)?);
+            let _ = self.compiled.set(automaton(&self.words, true, AhoCorasickKind::DFA)?);
         }
         self.compiled.get().ok_or_else(|| whole("no examples".to_owned()))
     }
@@ -257,10 +285,14 @@ fn whole(what: String) -> RulesError {
 }
 
 /// Builds an automaton that finds all words in one pass, including overlapping matches.
-fn automaton(words: &[String], any_case: bool) -> Result<AhoCorasick, RulesError> {
+fn automaton(
+    words: &[String],
+    any_case: bool,
+    kind: AhoCorasickKind,
+) -> Result<AhoCorasick, RulesError> {
     AhoCorasick::builder()
         .match_kind(MatchKind::Standard)
-        .kind(Some(AhoCorasickKind::DFA))
+        .kind(Some(kind))
         .ascii_case_insensitive(any_case)
         .build(words)
         .map_err(|error| whole(error.to_string()))
@@ -302,6 +334,20 @@ impl std::fmt::Debug for SecretSearch {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn both_automata_find_the_same_keywords() {
+        let keywords = SecretSearch::read(BUILTIN, &[]).unwrap().keywords;
+        let text = keywords.words.concat();
+        let find = |automaton: &AhoCorasick| Vec::from_iter(automaton.find_overlapping_iter(&text));
+
+        let first = keywords.automaton_for(SECRET_NFA_BYTES_MAX);
+        let later = keywords.automaton_for(1);
+
+        assert_eq!(first.kind(), AhoCorasickKind::ContiguousNFA);
+        assert_eq!(later.kind(), AhoCorasickKind::DFA);
+        assert_eq!(find(first), find(later));
+    }
 
     /// Compiling all expressions would dominate the time of a process that reads one image.
     #[test]

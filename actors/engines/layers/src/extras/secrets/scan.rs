@@ -121,13 +121,14 @@ impl Scan {
 
     /// Examines every keyword that starts before `ready`.
     fn search(&mut self, search: &SecretSearch, ready: usize) {
-        let longest = search.keywords.max_pattern_len();
+        let keywords = search.keywords.automaton_for(ready.saturating_sub(self.next));
+        let longest = keywords.max_pattern_len();
         let end = self.buffer.len().min(ready.saturating_add(longest));
         let mut state = OverlappingState::start();
         let buffer = std::mem::take(&mut self.buffer);
         let input = aho_corasick::Input::new(&buffer).range(self.next.min(end)..end);
         loop {
-            search.keywords.find_overlapping(input.clone(), &mut state);
+            keywords.find_overlapping(input.clone(), &mut state);
             let Some(found) = state.get_match() else { break };
             if found.start() >= ready {
                 continue;
