@@ -105,6 +105,13 @@ pub const REFRESHED_AT_A_TIME: usize = 128;
 pub const CONFIRMED_VERDICTS_MAX: usize = 50_000;
 /// Matching that is faster than this is repeated instead of cached on disk.
 pub const MATCH_CACHED_MIN: Duration = Duration::from_millis(100);
+/// A result with more findings is not cached on disk, because its JSON would double its memory. The worst
+/// real images have about this many.
+pub const FINDINGS_ON_DISK_MAX: usize = 20_000;
+/// SBOMs with more packages are matched one at a time if the container has less free memory than
+/// [`LARGE_MATCHING_FREE_BYTES`], which is enough for three results with the most findings.
+pub const LARGE_SBOM_PACKAGES: usize = 1_000;
+pub const LARGE_MATCHING_FREE_BYTES: u64 = 1 << 30;
 /// Images added to the estate index concurrently. Low, to leave CPU for analyses.
 pub const INDEXED_AT_A_TIME: usize = 2;
 /// How often unindexed images are indexed. Queries need not wait for this.
@@ -159,6 +166,8 @@ pub const SUCCESSORS_FOLLOWED_MAX: usize = 64;
 pub const BACKGROUND_NICE: i32 = 10;
 /// Assets re-evaluated before it is the next account's turn.
 pub const REEVALUATED_AT_A_TIME: usize = 2_000;
+/// How often a follower looks for a backlog while the feeds and the policy stay the same.
+pub const FOLLOWER_SCAN_INTERVAL: Duration = Duration::from_secs(15);
 /// With fewer outdated assets, the leader is done before the other nodes could help.
 pub const DIVIDED_BACKLOG_MIN: usize = 256;
 /// Failing verdicts whose reasons are cached: several pages of alerts.

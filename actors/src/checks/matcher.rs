@@ -9,8 +9,8 @@ use crate::feeds::storage::OpenSegments;
 use crate::images::results::attached::merged_key;
 use crate::images::results::result;
 use crate::limits::{
-    CACHED_FINDINGS_MAX, CACHED_RESULTS_MAX, FEED_REPAIR_INTERVAL, GENERATIONS_CACHED_MAX,
-    MATCH_CACHED_MIN,
+    CACHED_FINDINGS_MAX, CACHED_RESULTS_MAX, FEED_REPAIR_INTERVAL, FINDINGS_ON_DISK_MAX,
+    GENERATIONS_CACHED_MAX, LARGE_MATCHING_FREE_BYTES, LARGE_SBOM_PACKAGES, MATCH_CACHED_MIN,
 };
 use crate::runtime::fault::Fault;
 use crate::runtime::recent::RecentCache;
@@ -63,6 +63,8 @@ pub struct Matcher {
     shared: Arc<Shared>,
     loaded: tokio::sync::Mutex<Option<Loaded>>,
     recent: RecentCache<(Digest, String), Matches>,
+    /// Held while a large SBOM is matched with little free memory.
+    large_turn: tokio::sync::Mutex<()>,
     row_caches: Mutex<RowCaches>,
     documents: VexCache,
     decisions: DecisionCache,
@@ -116,6 +118,7 @@ impl Matcher {
             shared,
             loaded: tokio::sync::Mutex::default(),
             recent: RecentCache::new(CACHED_RESULTS_MAX, CACHED_FINDINGS_MAX),
+            large_turn: tokio::sync::Mutex::default(),
             row_caches: Mutex::default(),
             documents: VexCache::default(),
             decisions: DecisionCache::default(),
@@ -342,6 +345,16 @@ impl Matcher {
             return Ok(known);
         }
 
+        // The findings of a large SBOM can take hundreds of megabytes, which only matching reveals.
+        let mut _turn = None;
+        if sbom.packages.len() > LARGE_SBOM_PACKAGES && self.is_memory_short() {
+            _turn = Some(self.large_turn.lock().await);
+            if let Some(known) = self.recent.get(&key) {
+                return Ok(known);
+            }
+            free(self.recent.remove(|_| true));
+        }
+
         let find = |dataset| {
             let matcher = self.with_inputs(dataset, Arc::clone(&statements));
             let shared = Arc::clone(&self.shared);
@@ -367,6 +380,11 @@ impl Matcher {
         Ok(matches)
     }
 
+    fn is_memory_short(&self) -> bool {
+        let free_bytes = self.shared.options.isolation.container.free_bytes();
+        free_bytes.is_some_and(|bytes| bytes < LARGE_MATCHING_FREE_BYTES)
+    }
+
     /// Drops an asset's findings from memory.
     pub(crate) fn evict(&self, asset: &dyn StoredAsset) {
         let content = asset.result().map(|result| result.sbom_content);
@@ -374,7 +392,7 @@ impl Matcher {
     }
 
     /// Returns the generation's row cache, which is shared between SBOMs.
-    pub(crate) fn row_cache(&self, dataset: Option<&Dataset>) -> Arc<AdvisoryCache> {
+    fn row_cache(&self, dataset: Option<&Dataset>) -> Arc<AdvisoryCache> {
         let Some(dataset) = dataset else { return Arc::default() };
         let generation = &dataset.manifest().generation;
         let mut row_caches = self.row_caches.lock();
@@ -408,6 +426,7 @@ fn find_cached(shared: &Shared, matcher: &SbomMatcher, content: Digest, sbom: &S
         let started = Instant::now();
         let matches = matcher.finder().find_before_waivers(sbom, adjustments);
         if started.elapsed() >= MATCH_CACHED_MIN
+            && matches.findings.len() + matches.suppressed.len() <= FINDINGS_ON_DISK_MAX
             && unreadable_data(&matches.problems).is_none()
             && let Ok(bytes) = serde_json::to_vec(&matches)
         {

@@ -33,6 +33,11 @@ impl AccountInputs {
         &self.account
     }
 
+    /// Changes with the feeds and the policy, which can outdate all verdicts.
+    pub(super) fn shared_key(&self) -> (String, u64) {
+        (self.generation.clone(), self.rules)
+    }
+
     #[must_use]
     pub fn fingerprint_rules(&self) -> FingerprintRules {
         let CompiledPolicy { document, policy, .. } = &self.policy;

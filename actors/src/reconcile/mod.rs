@@ -15,7 +15,8 @@ mod scan;
 use crate::checks::evaluator::Evaluator;
 use crate::checks::verdicts::NewVerdict;
 use crate::limits::{
-    RECONCILE_IDLE_MAX, RECONCILE_PAUSE_FACTOR, REEVALUATED_AT_A_TIME, REFRESHED_AT_A_TIME,
+    FOLLOWER_SCAN_INTERVAL, RECONCILE_IDLE_MAX, RECONCILE_PAUSE_FACTOR, REEVALUATED_AT_A_TIME,
+    REFRESHED_AT_A_TIME,
 };
 use crate::runtime::cost::{Cost, TotalCost};
 use crate::runtime::fault::Fault;
@@ -56,6 +57,9 @@ pub(crate) struct Progress {
     /// The last applied entry before the last scan that found nothing outdated.
     log_index: Option<u64>,
     paused_until: Option<Instant>,
+    /// The last complete scan that left a follower nothing to evaluate, with its
+    /// [`AccountInputs::shared_key`].
+    fruitless_scan: Option<(Instant, (String, u64))>,
     /// The durations of the last two complete scans. One may include the end of a table's rebuild.
     scan_times: [Duration; 2],
     cost: Cost,
@@ -80,6 +84,12 @@ impl Progress {
         };
         self.paused_until.is_none_or(|until| until <= Instant::now())
             && !self.idle.as_ref().is_some_and(is_unchanged)
+    }
+
+    /// A follower only helps with a large backlog, and each scan makes it update its findings table.
+    fn may_skip_as_follower(&self, shared_key: &(String, u64)) -> bool {
+        let last = self.fruitless_scan.as_ref();
+        last.is_some_and(|(at, key)| at.elapsed() < FOLLOWER_SCAN_INTERVAL && key == shared_key)
     }
 
     fn scan_time(&self) -> Duration {
@@ -151,12 +161,20 @@ async fn take_turn(
         tracing::debug!(%account, %error, "failed to read the names of images in use");
     }
 
+    // Lists read the names above, so no node skips them.
+    let shared_key = current.shared_key();
+    if !share.is_leader && progress.may_skip_as_follower(&shared_key) {
+        progress.alerts = alerts::Checked::default();
+        return Ok(0);
+    }
+
     let scan = scan::scan(services, &current, &progress.attempts).await?;
     // A scan of a partial table mostly waits for matching, and a long pause would delay the verdicts.
     if !scan.is_partial {
         progress.scan_times = [started.elapsed(), progress.scan_times[0]];
     }
     progress.attempts = scan.attempts;
+    progress.fruitless_scan = (!scan.is_partial).then(|| (Instant::now(), shared_key));
 
     // A name that could not be read must not count as unused, which would close its alert.
     if share.is_leader && names.is_ok() {
@@ -180,6 +198,8 @@ async fn take_turn(
 
     let own = share.select(scan.outdated);
     if !own.is_empty() && !share.is_leader {
+        progress.fruitless_scan = None;
+
         // A node that lags behind would store verdicts for outdated inputs.
         services.shared.handle.confirm_read().await?;
     }
@@ -334,4 +354,22 @@ async fn evaluate(
     let verdicts = evaluator.evaluate_tags(image, &tags, policy).await;
     evaluator.evict(image);
     Ok(Evaluated::Image(verdicts?))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_follower_scans_again_after_the_interval_or_a_feed_update() {
+        let key = |generation: &str| (generation.to_owned(), 7);
+        let fruitless_scan = Some((Instant::now(), key("first")));
+        let progress = Progress { fruitless_scan, ..Progress::default() };
+
+        assert!(progress.may_skip_as_follower(&key("first")));
+        assert!(!progress.may_skip_as_follower(&key("second")));
+
+        tokio::time::advance(FOLLOWER_SCAN_INTERVAL).await;
+        assert!(!progress.may_skip_as_follower(&key("first")));
+    }
 }

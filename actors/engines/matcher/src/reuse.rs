@@ -4,7 +4,7 @@
 //! fields and on the image's distribution. A result with a problem is not reused, because a problem
 //! names the package's location.
 
-use std::hash::{BuildHasher, Hash, RandomState};
+use std::hash::{BuildHasher, Hash, Hasher, RandomState};
 use std::sync::Arc;
 
 use kedge_artifact::digest::Digest;
@@ -122,6 +122,25 @@ impl<'a> ResultKeys<'a> {
     }
 
     fn hash(&self, fields: &impl Hash) -> ResultKey {
-        self.hashers.each_ref().map(|hasher| hasher.hash_one((self.setting, fields)))
+        let mut bytes = Collected(Vec::with_capacity(KEY_BYTES));
+        (self.setting, fields).hash(&mut bytes);
+
+        self.hashers.each_ref().map(|hasher| hasher.hash_one(&bytes.0))
+    }
+}
+
+/// Enough for the fields of most packages.
+const KEY_BYTES: usize = 512;
+
+/// Collects the input of a hash, which is several times faster to hash in one piece.
+struct Collected(Vec<u8>);
+
+impl Hasher for Collected {
+    fn write(&mut self, bytes: &[u8]) {
+        self.0.extend_from_slice(bytes);
+    }
+
+    fn finish(&self) -> u64 {
+        unreachable!("only the bytes are used")
     }
 }

@@ -63,8 +63,6 @@ pub(super) struct IndexMatcher<'a> {
     index: &'a Index,
     source: Source<'a>,
     cache: AdvisoryCache,
-    /// Replaces `source` and `cache`. See [`Self::with_cache`].
-    shared_cache: Option<Arc<AdvisoryCache>>,
     inputs: &'a MatchInputs,
     assets: &'a [(u32, Arc<Asset>)],
     documents: Numbers,
@@ -100,7 +98,6 @@ impl<'a> IndexMatcher<'a> {
             index,
             source: Source { data },
             cache: AdvisoryCache::default(),
-            shared_cache: None,
             inputs,
             assets,
             documents: to_set(assets_by_document.keys().copied().collect()),
@@ -112,12 +109,6 @@ impl<'a> IndexMatcher<'a> {
             touched: Numbers::new(),
             result,
         }
-    }
-
-    /// Uses the cache of the assessments, which has the results for most packages of a new image. A miss
-    /// costs more, because that cache needs the descriptions of the advisories.
-    pub(super) fn with_cache(self, shared_cache: Option<Arc<AdvisoryCache>>) -> Self {
-        Self { shared_cache, ..self }
     }
 
     /// Matches all packages. The batch has the assets for which the index is complete.
@@ -198,10 +189,7 @@ impl<'a> IndexMatcher<'a> {
             }
             gaps.entry(system.clone()).or_default().extend(gap_text(problem));
         };
-        let finder = match &self.shared_cache {
-            Some(cache) => Finder { feeds: self.source.data, cache },
-            None => Finder { feeds: &self.source, cache: &self.cache },
-        };
+        let finder = Finder { feeds: &self.source, cache: &self.cache };
         let all = find_with_problems(&rows, finder, &mut on_problem);
 
         for ((row, matches), documents) in rows.iter().zip(all).zip(sets) {

@@ -8,7 +8,7 @@ use super::from_index::IndexMatcher;
 use super::loader::Loader;
 use super::stored::{self, StoredTable};
 use crate::estate::{Estate, off_thread};
-use crate::limits::{FEED_UPDATE_WAIT, IMAGES_AT_A_TIME, MATCHING_TURN, TABLE_IN_USE};
+use crate::limits::{FEED_UPDATE_WAIT, MATCHING_TURN, TABLE_IN_USE};
 use crate::runtime::fault::Fault;
 use kedge_artifact::digest::Digest;
 use kedge_estate::Numbers;
@@ -113,14 +113,9 @@ impl Estate {
             return Ok(false);
         };
 
-        // All packages of an account would displace those that are in use from the cache.
-        let row_cache =
-            (images.len() <= IMAGES_AT_A_TIME).then(|| self.matcher.row_cache(Some(&data)));
-
         let indexer = Arc::clone(&self.indexer);
         off_thread(move || {
-            let matcher = IndexMatcher::new(&indexer.index, &data, &inputs, &images);
-            let found = matcher.with_cache(row_cache).match_all()?;
+            let found = IndexMatcher::new(&indexer.index, &data, &inputs, &images).match_all()?;
 
             let mut cache = lock.blocking_lock();
             let has_same_data = cache.table.data.as_ref().is_some_and(|it| Arc::ptr_eq(it, &data));
