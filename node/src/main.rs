@@ -24,7 +24,7 @@ use tokio::signal::unix::{SignalKind, signal};
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// The allocator keeps several megabytes for each thread, and returns them only when the thread ends. Tokio
-/// uses its blocking threads in turn, so with a longer time, all threads of a burst would stay for good.
+/// uses its blocking threads in turn, so with a longer time, all threads of a burst would keep running.
 const IDLE_THREAD_LIFETIME: Duration = Duration::from_millis(40);
 
 /// Exit code for invalid settings or arguments (BSD's `EX_USAGE`).
