@@ -191,8 +191,12 @@ pub const INDEX_WAIT_TIMEOUT: Duration = Duration::from_secs(5);
 pub const SEARCH_MATCHING_TIMEOUT: Duration = Duration::from_secs(20);
 /// With more unindexed images, queries do not wait. About this many can be indexed during the wait.
 pub const INDEX_BACKLOG_MAX: usize = 1_000;
-/// How long background matching keeps an account's findings locked before it lets queries run.
+/// How long the results of matching are collected before they are added to an account's findings.
 pub const MATCHING_TURN: Duration = Duration::from_millis(500);
+/// How long queries wait for the result of one asset. They then report it as pending.
+pub const SLOW_ASSET_WAIT: Duration = Duration::from_secs(2);
+/// Batches of SBOMs that are matched at once for one account, so that a slow one does not delay the next.
+pub const SBOM_BATCHES_MAX: usize = 3;
 /// For how long after a query background work on the same table leaves gaps for further queries.
 pub const TABLE_IN_USE: Duration = Duration::from_secs(1);
 /// For how long after the start of a feed update queries wait for it. They then answer from the
@@ -524,6 +528,8 @@ pub const LABEL_BYTES_MAX: usize = 256;
 pub const REPOSITORIES_AT_A_TIME: usize = 1_000;
 /// Repositories whose first-seen times a background task reads or compares while queries wait: about 50 ms.
 pub const REPOSITORIES_PER_TURN: usize = 64;
+/// A finding that was recorded no earlier than this counts as new until its first-seen times are read.
+pub const RECENT_SIGHTING_MS: i64 = 600_000;
 /// Changed first-seen times that are announced together and then recorded.
 pub const SIGHTING_CHANGES_AT_A_TIME: usize = 200_000;
 /// First-seen times per repository. Further findings count as new.

@@ -13,6 +13,7 @@ use crate::limits::{
     GENERATIONS_CACHED_MAX, LARGE_MATCHING_FREE_BYTES, LARGE_SBOM_PACKAGES, MATCH_CACHED_MIN,
 };
 use crate::runtime::fault::Fault;
+use crate::runtime::keyed::KeyedSemaphore;
 use crate::runtime::recent::RecentCache;
 use crate::runtime::shared::{Shared, blocking, free};
 use crate::signatures::coverage::LookupCoverage;
@@ -63,6 +64,8 @@ pub struct Matcher {
     shared: Arc<Shared>,
     loaded: tokio::sync::Mutex<Option<Loaded>>,
     recent: RecentCache<(Digest, String), Matches>,
+    /// Lets concurrent requests for one large result share it. Has the keys of `recent`.
+    large_sboms: KeyedSemaphore<(Digest, String)>,
     /// Held while a large SBOM is matched with little free memory.
     large_turn: tokio::sync::Mutex<()>,
     row_caches: Mutex<RowCaches>,
@@ -118,6 +121,7 @@ impl Matcher {
             shared,
             loaded: tokio::sync::Mutex::default(),
             recent: RecentCache::new(CACHED_RESULTS_MAX, CACHED_FINDINGS_MAX),
+            large_sboms: KeyedSemaphore::new(1),
             large_turn: tokio::sync::Mutex::default(),
             row_caches: Mutex::default(),
             documents: VexCache::default(),
@@ -346,13 +350,13 @@ impl Matcher {
         }
 
         // The findings of a large SBOM can take hundreds of megabytes, which only matching reveals.
-        let mut _turn = None;
-        if sbom.packages.len() > LARGE_SBOM_PACKAGES && self.is_memory_short() {
-            _turn = Some(self.large_turn.lock().await);
+        let mut _turns = None;
+        if sbom.packages.len() > LARGE_SBOM_PACKAGES {
+            let own = self.large_sboms.acquire(key.clone()).await;
             if let Some(known) = self.recent.get(&key) {
                 return Ok(known);
             }
-            free(self.recent.remove(|_| true));
+            _turns = Some((own, self.turn_if_memory_is_short().await));
         }
 
         let find = |dataset| {
@@ -380,9 +384,15 @@ impl Matcher {
         Ok(matches)
     }
 
-    fn is_memory_short(&self) -> bool {
-        let free_bytes = self.shared.options.isolation.container.free_bytes();
-        free_bytes.is_some_and(|bytes| bytes < LARGE_MATCHING_FREE_BYTES)
+    async fn turn_if_memory_is_short(&self) -> Option<tokio::sync::MutexGuard<'_, ()>> {
+        let free_bytes = self.shared.options.isolation.container.free_bytes()?;
+        if free_bytes >= LARGE_MATCHING_FREE_BYTES {
+            return None;
+        }
+
+        let turn = self.large_turn.lock().await;
+        free(self.recent.remove(|_| true));
+        Some(turn)
     }
 
     /// Drops an asset's findings from memory.

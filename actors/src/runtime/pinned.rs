@@ -63,7 +63,7 @@ pub(crate) fn run<R: Send + 'static>(
         let work = move || run_queue(|| queue.lock().next(), &sender);
         kedge_task::spawn_blocking(move || match priority {
             Priority::Normal => work(),
-            Priority::Background => in_background(&work),
+            Priority::Background => in_background(work),
         })
     };
     let threads: Vec<_> = (0..thread_count).map(start).collect();
@@ -79,22 +79,27 @@ pub(crate) fn run<R: Send + 'static>(
 
 /// Runs `work` on a new thread with a low priority, and waits for it. A thread of the pool could not
 /// raise its priority again.
-fn in_background(work: &(dyn Fn() + Sync)) {
+pub(crate) fn in_background<R: Send>(work: impl FnOnce() -> R + Send) -> R {
     let runtime = Handle::current();
+    let work = Mutex::new(Some(work));
+    let run = || {
+        let work = work.lock().take();
+        work.expect("only one thread runs the work")()
+    };
     let lowered = || {
         lower_priority();
 
         let _runtime = runtime.enter();
-        work();
+        run()
     };
 
     std::thread::scope(|scope| {
         let builder = std::thread::Builder::new().name("kedge-background".to_owned());
         match builder.spawn_scoped(scope, lowered) {
             Ok(thread) => thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)),
-            Err(_) => work(),
+            Err(_) => run(),
         }
-    });
+    })
 }
 
 /// Only Linux has a nice value for each thread. Elsewhere, the call would affect the whole node.

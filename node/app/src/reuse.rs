@@ -65,6 +65,17 @@ impl<V: Clone + Send + 'static> Slot<V> {
         result.filter(|(_, freshness)| *freshness != Freshness::Expired)
     }
 
+    /// Returns `None` if the computation that it waited for has failed. The next one may fail as slowly, and
+    /// the waiting requests must not each wait for all others.
+    async fn wait_for_turn(&self) -> Option<tokio::sync::MutexGuard<'_, ()>> {
+        if let Ok(turn) = self.turn.try_lock() {
+            return Some(turn);
+        }
+
+        let turn = self.turn.lock().await;
+        self.last.lock().is_some().then_some(turn)
+    }
+
     async fn compute(&self, computation: Computation<V>) -> Result<V, AppError> {
         let started = Instant::now();
         let value = computation.await;
@@ -117,7 +128,7 @@ impl<V: Clone + Send + 'static, K: Clone + Eq + std::hash::Hash> Reused<V, K> {
         }
 
         // Another request may compute a usable result meanwhile.
-        let _turn = slot.turn.lock().await;
+        let _turn = slot.wait_for_turn().await;
         match slot.usable(&freshness) {
             Some((value, _)) => Ok(value),
             None => slot.compute(computation).await,
@@ -164,6 +175,27 @@ mod tests {
             if last.value == 2 { Freshness::Current } else { Freshness::Expired }
         };
         assert_eq!(reused.get(&"a", only_the_second, result(3)).await.unwrap(), 2);
+    }
+
+    #[tokio::test]
+    async fn requests_that_waited_for_a_failure_do_not_wait_for_each_other() {
+        let reused = Reused::<u32, &str>::default();
+        let get = |computation| reused.get(&"a", |_| Freshness::Current, computation);
+
+        let failure = async {
+            tokio::task::yield_now().await;
+            Err(AppError::invalid("on purpose"))
+        };
+        let (finish, finished) = oneshot::channel();
+        let needs_third = async move { Ok(finished.await.unwrap()) };
+        let third = async move {
+            finish.send(2).unwrap();
+            Ok(3)
+        };
+
+        let results =
+            futures::join!(get(failure.boxed()), get(needs_third.boxed()), get(third.boxed()));
+        assert_eq!((results.0.ok(), results.1.ok(), results.2.ok()), (None, Some(2), Some(3)));
     }
 
     #[tokio::test]

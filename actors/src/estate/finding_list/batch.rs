@@ -160,6 +160,13 @@ impl MatchBatch {
         Self { individual: own, findings, gaps, ..Self::default() }
     }
 
+    /// Drops the results for all other assets.
+    pub(super) fn retain(&mut self, assets: &Numbers) {
+        self.individual &= assets;
+        self.shared.retain(|number, _| assets.contains(*number));
+        self.failed.retain(|number, _| assets.contains(*number));
+    }
+
     pub(super) fn absorb(&mut self, other: Self) {
         let Self { shared, rows, individual, findings, gaps, failed } = other;
         self.shared.extend(shared);

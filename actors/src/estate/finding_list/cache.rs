@@ -10,6 +10,7 @@ use super::filter::AssetFilter;
 use super::from_index::IndexMatches;
 use super::inputs::MatchInputs;
 use super::overlay::Overlay;
+use super::sbom_batches::SbomBatches;
 use super::table::Table;
 use super::teams::Teams;
 use super::titles::Titles;
@@ -66,6 +67,9 @@ pub(super) struct Cache {
     pub(super) next_save: Arc<parking_lot::Mutex<Option<Instant>>>,
     /// Held while images are matched through the index, which happens without the table's lock.
     pub(super) index_turn: Arc<tokio::sync::Mutex<()>>,
+    /// Held while labels are read, which also happens without the table's lock.
+    pub(super) details_turn: Arc<tokio::sync::Mutex<()>>,
+    pub(super) batches: SbomBatches,
     /// The version of the images, the sources, and the policy and revision of their verdicts in the
     /// table.
     assets: (Option<Arc<()>>, Vec<Source>, (String, u64)),
@@ -158,6 +162,10 @@ impl Cache {
         self.table.invalidate(&outdated);
     }
 
+    pub(super) fn has_data(&self, data: &Arc<Dataset>) -> bool {
+        self.table.data.as_ref().is_some_and(|own| Arc::ptr_eq(own, data))
+    }
+
     /// Drops all findings, and cancels a feed update.
     pub(super) fn reset(&mut self, data: Option<Arc<Dataset>>) {
         self.table.clear_findings();
@@ -197,9 +205,7 @@ impl Cache {
         let stable = std::mem::take(&mut table.stable);
         table.invalidate(&((&table.checked - &stable) | (rematched & &stable)));
         table.failed.clear();
-        batch.individual &= &stable;
-        batch.shared.retain(|number, _| stable.contains(*number));
-        batch.failed.retain(|number, _| stable.contains(*number));
+        batch.retain(&stable);
 
         table.rate(data);
         self.needing_sbom |= table.replace_rows(rows, gaps.is_some(), &self.inputs);
@@ -285,13 +291,13 @@ impl Cache {
         unchecked & &self.table.sets.analyzed
     }
 
-    /// Returns the next assets to match through their SBOMs. Blocks.
-    pub(super) fn next_sboms(
+    /// Returns the pending assets in `needed` that are matched through their SBOMs. Blocks.
+    pub(super) fn pending_sboms(
         &self,
         indexer: &Indexer,
         account: &AccountName,
         needed: &Numbers,
-    ) -> Vec<(u32, Arc<Asset>)> {
+    ) -> Numbers {
         // The images that appear during a rebuild of the index are added in the background.
         let mut waiting = self.index_candidates(needed);
         if !indexer.is_rebuilding(Some(account)) {
@@ -304,7 +310,12 @@ impl Cache {
             waiting.clear();
         }
 
-        self.numbered((self.pending(needed) - waiting).into_iter().take(ASSETS_AT_A_TIME))
+        self.pending(needed) - waiting
+    }
+
+    /// Returns the next batch of the `pending` assets.
+    pub(super) fn next_sboms(&self, pending: &Numbers) -> Vec<(u32, Arc<Asset>)> {
+        self.numbered((pending - self.batches.assets()).into_iter().take(ASSETS_AT_A_TIME))
     }
 
     /// Returns the pending images in `scope` to match through the index, or none if they are so few
@@ -318,7 +329,8 @@ impl Cache {
 
     /// Returns the pending images in `scope` whose findings the index may provide.
     fn index_candidates(&self, scope: &Numbers) -> Numbers {
-        let images = (self.pending(scope) & &self.table.sets.images) - &self.needing_sbom;
+        let unclaimed = self.pending(scope) - self.batches.assets();
+        let images = (unclaimed & &self.table.sets.images) - &self.needing_sbom;
         self.table.subset(&images, |asset| !self.inputs.has_own_inputs(asset))
     }
 

@@ -3,7 +3,9 @@
 use super::asset::Asset;
 use super::record::{Record, State};
 use super::table::{FEW_ASSETS, Table};
-use crate::limits::{NEW_REPOSITORY_MS, REPOSITORIES_AT_A_TIME, REPOSITORIES_PER_TURN};
+use crate::limits::{
+    NEW_REPOSITORY_MS, RECENT_SIGHTING_MS, REPOSITORIES_AT_A_TIME, REPOSITORIES_PER_TURN,
+};
 use crate::runtime::shared::Shared;
 use kedge_artifact::time::Timestamp;
 use kedge_estate::Numbers;
@@ -134,6 +136,24 @@ impl Dates {
     }
 }
 
+/// The earliest time of each finding in all sightings that were read, including those of findings that
+/// have left.
+#[derive(Default)]
+pub(super) struct EarliestSightings(HashMap<FindingKey, Seconds>);
+
+impl EarliestSightings {
+    fn add(&mut self, sightings: &[Sighting]) {
+        for Sighting { key, first_seen, .. } in sightings {
+            let earliest = self.0.entry(*key).or_insert(*first_seen);
+            *earliest = (*earliest).min(*first_seen);
+        }
+    }
+
+    fn is_before(&self, key: FindingKey, time: Timestamp) -> bool {
+        self.0.get(&key).is_some_and(|earliest| *earliest < time.into())
+    }
+}
+
 /// Entries that were added to assets.
 #[derive(Default)]
 pub(super) struct Additions {
@@ -234,16 +254,17 @@ impl DateReader {
 
 /// Dates the new findings of dated assets, and all findings of the other checked assets.
 fn date_new(table: &mut Table, shared: &Shared, account: &AccountName) -> Result<(), StateError> {
-    let positions = table.undated.positions.clone();
-    let extended = &table.undated.assets & &table.dated;
+    let assets = &table.undated.assets & &table.dated;
+    let mut unread = Additions { positions: table.undated.positions.clone(), assets };
 
     // Reading the sightings of every repository would block the queries for seconds.
-    if extended.len() > REPOSITORIES_PER_TURN as u64 {
-        positions.iter().for_each(|position| assume(table, *position, &extended, shared.now()));
-        table.assumed.positions.extend(positions);
-        table.assumed.assets |= extended;
-    } else if !extended.is_empty() {
-        date(table, shared, account, &extended, positions.into_iter())?;
+    if unread.assets.len() > REPOSITORIES_PER_TURN as u64 {
+        table.assumed.positions.extend(&unread.positions);
+        table.assumed.assets |= &unread.assets;
+        unread = assume_all(table, &unread, shared.now());
+    }
+    for assets in batches(&unread.assets) {
+        date(table, shared, account, &assets, unread.positions.iter().copied())?;
     }
     table.undated = Additions::default();
     table.removed_dates = HashMap::new();
@@ -255,28 +276,42 @@ fn date_new(table: &mut Table, shared: &Shared, account: &AccountName) -> Result
     Ok(())
 }
 
-/// Sets the missing times of an entry without reading sightings. A finding whose advisory or state has
-/// changed keeps its time, and any other is new.
-fn assume(table: &mut Table, position: usize, assets: &Numbers, now: Timestamp) {
-    let mut dates = std::mem::take(&mut table.entries[position].dates);
-    let entry = &table.entries[position];
-    let missing = |dates: &Dates| {
-        let known: Numbers = dates.all().iter().map(|(asset, _)| *asset).collect();
-        entry.copies.first().map(|own| (own & assets) - known).unwrap_or_default()
-    };
+/// Sets the times that need no sightings. A finding whose advisory or state has changed keeps its time, and
+/// one that no repository has had is new. Returns the other additions, which may have returned.
+fn assume_all(table: &mut Table, added: &Additions, now: Timestamp) -> Additions {
+    let mut unread = Additions::default();
 
-    let keys =
-        std::iter::once(entry.key).chain(FindingKey::under_other_ids(entry.record.identity()));
-    for earlier in keys.filter_map(|key| table.removed_dates.get(&key)) {
-        dates.set(earlier.of(&missing(&dates)));
+    for &position in &added.positions {
+        let mut dates = std::mem::take(&mut table.entries[position].dates);
+        let entry = &table.entries[position];
+        let missing = |dates: &Dates| {
+            let known: Numbers = dates.all().iter().map(|(asset, _)| *asset).collect();
+            entry.copies.first().map(|own| (own & &added.assets) - known).unwrap_or_default()
+        };
+
+        let mut keys = vec![entry.key];
+        keys.extend(FindingKey::under_other_ids(entry.record.identity()));
+        for earlier in keys.iter().filter_map(|key| table.removed_dates.get(key)) {
+            dates.set(earlier.of(&missing(&dates)));
+        }
+
+        let undated = missing(&dates);
+        let has_history = || {
+            let mut all = keys.into_iter().chain(table.predecessors(entry));
+            all.any(|key| table.earliest_sightings.is_before(key, now.plus_ms(-RECENT_SIGHTING_MS)))
+        };
+        if !undated.is_empty() && has_history() {
+            unread.positions.insert(position);
+            unread.assets |= undated;
+        } else {
+            dates.set(undated.into_iter().map(|number| {
+                let asset = table.asset(number);
+                (number, FirstSeen::unrecorded(asset, &entry.record, asset.is_current(), now))
+            }));
+        }
+        table.entries[position].dates = dates;
     }
-
-    let unrecorded = |number| {
-        let asset = table.asset(number);
-        (number, FirstSeen::unrecorded(asset, &entry.record, asset.is_current(), now))
-    };
-    dates.set(missing(&dates).into_iter().map(unrecorded));
-    table.entries[position].dates = dates;
+    unread
 }
 
 /// Replaces some of the assumed times with the recorded ones.
@@ -315,6 +350,7 @@ fn date(
         if !repositories.contains_key(name.as_str()) {
             let known =
                 shared.handle.read(|view| first_seen::of_repository(view, account, name))?;
+            table.earliest_sightings.add(known.as_deref().unwrap_or_default());
             repositories.insert(name, known);
         }
     }

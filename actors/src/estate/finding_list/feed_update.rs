@@ -138,8 +138,13 @@ impl Preparation {
         .await?;
 
         let assets = self.assets.iter().filter(|(number, _)| rematched.contains(*number));
-        let assets = assets.cloned().collect();
-        let batch = self.loader.match_assets(assets, &self.inputs, &self.after, None).await;
+        let mut results =
+            self.loader.match_each(assets.cloned().collect(), &self.inputs, &self.after);
+
+        let mut batch = MatchBatch::default();
+        while let Some((_, result)) = results.next().await {
+            batch.absorb(result);
+        }
 
         let MatchBatch { rows, gaps, .. } = found.batch;
         Ok(FeedChanges { rows, gaps: is_complete.then_some(gaps), rematched, batch })

@@ -15,6 +15,7 @@ use crate::images::results::{Results, result};
 use crate::limits::INDEXED_AT_A_TIME;
 use crate::runtime::fault::Fault;
 use crate::runtime::pinned::{self, Priority};
+use futures::stream::BoxStream;
 use futures::{FutureExt, StreamExt};
 use kedge_artifact::digest::Digest;
 use kedge_artifact::finding::Matches;
@@ -24,9 +25,8 @@ use kedge_feeds::dataset::Dataset;
 use kedge_model::asset::StoredAsset;
 use kedge_model::tokens::AccountName;
 use kedge_sbom::attached;
-use std::pin::pin;
+use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
-use tokio::time::Instant;
 
 /// Loads the assets of one account.
 #[derive(Clone)]
@@ -42,40 +42,34 @@ pub(super) fn deleted() -> Fault {
 }
 
 impl Loader {
-    /// Matches at least one of the assets, and stops at the deadline.
-    pub(super) async fn match_assets(
+    /// Returns each asset's number and result as soon as it is matched.
+    pub(super) fn match_each(
         &self,
         assets: Vec<(u32, Arc<Asset>)>,
         inputs: &Arc<MatchInputs>,
         data: &Arc<Dataset>,
-        deadline: Option<Instant>,
-    ) -> MatchBatch {
+    ) -> BoxStream<'static, (u32, MatchBatch)> {
         let thread_count = INDEXED_AT_A_TIME.min(assets.len());
         let context = Arc::new((self.clone(), Arc::clone(inputs), Arc::clone(data)));
+
         let match_asset = move |(number, asset)| {
             let context = Arc::clone(&context);
             let future = async move {
                 let (loader, inputs, data) = &*context;
-                let matched = loader.match_asset(number, asset, inputs, data).await;
-                matched.unwrap_or_else(|fault| MatchBatch {
-                    failed: [(number, fault.message)].into(),
-                    ..MatchBatch::default()
-                })
+                let matching = AssertUnwindSafe(loader.match_asset(number, asset, inputs, data));
+
+                let error = match matching.catch_unwind().await {
+                    Ok(Ok(batch)) => return (number, batch),
+                    Ok(Err(fault)) => fault.message,
+                    Err(_) => "matching failed with an internal error; see the node's log".into(),
+                };
+                (number, MatchBatch { failed: [(number, error)].into(), ..MatchBatch::default() })
             };
             future.boxed()
         };
-        let futures = assets.into_iter().map(match_asset);
-        let results = pinned::run(futures, thread_count, INDEXED_AT_A_TIME, Priority::Normal);
-        let mut results = pin!(results);
 
-        let mut batch = MatchBatch::default();
-        while let Some(result) = results.next().await {
-            batch.absorb(result);
-            if deadline.is_some_and(|deadline| Instant::now() >= deadline) {
-                break;
-            }
-        }
-        batch
+        let futures = assets.into_iter().map(match_asset);
+        pinned::run(futures, thread_count, INDEXED_AT_A_TIME, Priority::Normal).boxed()
     }
 
     async fn match_asset(

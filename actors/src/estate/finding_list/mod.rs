@@ -4,8 +4,9 @@
 //! assets that have it, so a count is a set intersection. A record is computed in three stages, and a
 //! change repeats only its own stage:
 //!
-//! 1. *Match*: `from_index` or `loader` matches each distinct package, and returns a `batch`. The
-//!    table keeps these `shared` matches, `feed_update` replaces them, and `stored` saves them.
+//! 1. *Match*: `from_index` matches each distinct package, and `sbom_batches` single assets through
+//!    `loader`. Both return a `batch`. The table keeps these `shared` matches, `feed_update` replaces
+//!    them, and `stored` saves them.
 //! 2. *Adjust*: `adjuster` applies the exceptions and VEX statements in `inputs`.
 //! 3. *Rate*: the table looks up the EPSS scores.
 //!
@@ -54,6 +55,7 @@ mod reader;
 mod record;
 mod renames;
 mod row;
+mod sbom_batches;
 mod search;
 mod selection;
 mod shared;

@@ -4,6 +4,7 @@
 //! statements move some matches to other entries.
 
 use super::adjuster::{Adjuster, Part};
+use super::asset::Asset;
 use super::batch::{
     ByMatch, MatchBatch, RowKey, RowMatch, RowMatches, SharedAssets, to_set, value_of,
 };
@@ -95,6 +96,11 @@ impl SharedMatches {
 }
 
 impl Table {
+    /// Returns true if results that were computed for `asset` still apply to the asset with this number.
+    pub(super) fn has_asset(&self, number: u32, asset: &Asset) -> bool {
+        self.number(&asset.digest) == Some(number) && self.asset(number).inputs == asset.inputs
+    }
+
     /// Adds the results for assets that are not checked. Returns the assets that turn out to be
     /// individual, and that therefore stay unchecked.
     pub(super) fn add_batch(&mut self, batch: MatchBatch, inputs: &MatchInputs) -> Numbers {
@@ -102,8 +108,7 @@ impl Table {
 
         // Assets can change while the index is read.
         shared.retain(|number, it| {
-            let is_same = self.number(&it.asset.digest) == Some(*number)
-                && self.asset(*number).inputs == it.asset.inputs;
+            let is_same = self.has_asset(*number, &it.asset);
             is_same && !self.checked.contains(*number) && !inputs.has_own_inputs(&it.asset)
         });
 

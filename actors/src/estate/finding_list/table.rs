@@ -2,7 +2,7 @@
 
 use super::asset::{Asset, AssetKind};
 use super::coverage::UNCHECKED_PACKAGE;
-use super::dates::{Additions, Dates};
+use super::dates::{Additions, Dates, EarliestSightings};
 use super::entry::Entry;
 use super::evidence::unread::UnreadByAsset;
 use super::record::{Adjustment, Match, Record};
@@ -72,6 +72,7 @@ pub(super) struct Table {
     pub(super) undated: Additions,
     /// Additions to many assets, whose times are assumed until their sightings are read.
     pub(super) assumed: Additions,
+    pub(super) earliest_sightings: EarliestSightings,
     /// The times of the findings that left dated assets, until the additions are dated.
     pub(super) removed_dates: HashMap<FindingKey, Dates>,
     /// The checked assets that were compared with the recorded sightings while they were current.

@@ -6,6 +6,7 @@ use super::feed_update::FeedUpdate;
 use super::filter::AssetFilter;
 use super::from_index::IndexMatcher;
 use super::loader::Loader;
+use super::sbom_batches::SbomBatches;
 use super::stored::{self, StoredTable};
 use crate::estate::{Estate, off_thread};
 use crate::limits::{FEED_UPDATE_WAIT, MATCHING_TURN, TABLE_IN_USE};
@@ -118,8 +119,7 @@ impl Estate {
             let found = IndexMatcher::new(&indexer.index, &data, &inputs, &images).match_all()?;
 
             let mut cache = lock.blocking_lock();
-            let has_same_data = cache.table.data.as_ref().is_some_and(|it| Arc::ptr_eq(it, &data));
-            if has_same_data && cache.inputs.corrections == inputs.corrections {
+            if cache.has_data(&data) && cache.inputs.corrections == inputs.corrections {
                 cache.add_from_index(found);
             }
 
@@ -158,8 +158,8 @@ impl Estate {
     ) -> Result<Updated, Fault> {
         let mut earlier = u64::MAX;
         loop {
-            let (cache, data) =
-                self.updated(account, filter, Instant::now() + MATCHING_TURN).await?;
+            let until = Instant::now() + MATCHING_TURN;
+            let (cache, data) = self.update(account, filter, until, SlowAssets::Await).await?;
             if let Some(finished) = cache.feed_update.as_ref().map(FeedUpdate::finished) {
                 drop(cache);
                 finished.await;
@@ -190,7 +190,7 @@ impl Estate {
         }
     }
 
-    /// Updates the account's cache, and matches the selected assets until `until`. During a long feed
+    /// Updates the account's cache, and waits for the selected assets until `until`. During a long feed
     /// update, the result has the previous generation.
     pub(super) async fn updated(
         &self,
@@ -198,13 +198,22 @@ impl Estate {
         filter: &AssetFilter,
         until: Instant,
     ) -> Result<Updated, Fault> {
+        self.update(account, filter, until, SlowAssets::Skip).await
+    }
+
+    async fn update(
+        &self,
+        account: &AccountName,
+        filter: &AssetFilter,
+        until: Instant,
+        slow_assets: SlowAssets,
+    ) -> Result<Updated, Fault> {
         let loader = self.loader(account);
-        let mut cache = self.cache(account).await;
         let mut has_read_index = false;
-        let mut has_matched = false;
+        let mut has_waited = false;
 
         loop {
-            cache = apply_changes(cache, &loader, filter).await?;
+            let cache = apply_changes(self.cache(account).await, &loader, filter).await?;
 
             if let Some(update) = &cache.feed_update {
                 let deadline = until.min(update.started + FEED_UPDATE_WAIT);
@@ -212,49 +221,73 @@ impl Estate {
                     let finished = update.finished();
                     drop(cache);
                     let _ = timeout_at(deadline, finished).await;
-                    cache = self.cache(account).await;
                     continue;
                 }
             }
 
             // A steady stream of new images must not keep a query reading the index.
-            let work;
-            (cache, work) = next_work(cache, &loader, filter, !has_read_index).await?;
-            let (next, unread) = match work {
+            let (mut cache, work) = next_work(cache, &loader, filter, !has_read_index).await?;
+            let Documents { sboms, has_checked, details } = match work {
                 Work::FromIndex(images) => {
                     has_read_index = self.match_from_index(cache, images).await?;
-                    cache = self.cache(account).await;
                     continue;
                 }
-                Work::FromDocuments { sboms, details } => (sboms, details),
+                Work::FromDocuments(documents) => documents,
             };
 
-            // Match at least one asset, so that a slow update cannot prevent all progress.
-            let data = cache.table.data.clone();
-            if (next.is_empty() && unread.is_empty()) || (has_matched && Instant::now() >= until) {
+            let next = cache.next_sboms(&sboms);
+            SbomBatches::start(&mut cache, &loader, next);
+
+            // A result without any of its assets would be of no use.
+            let needs_result = !has_waited && (slow_assets == SlowAssets::Await || !has_checked);
+            let now = Instant::now();
+            let result = cache.batches.next_result(&sboms);
+            let result = result.filter(|it| needs_result || now < until.min(it.slow_at));
+
+            // One step is always taken, so that a slow update cannot prevent all progress.
+            if (result.is_none() && details.is_empty()) || (has_waited && now >= until) {
+                let data = cache.table.data.clone();
                 return Ok((cache, data));
             }
-            has_matched = true;
+            has_waited = true;
 
-            // An exception that changes meanwhile is found by the next iteration's update.
-            if let Some(data) = data.filter(|_| !next.is_empty()) {
-                let batch = loader.match_assets(next, &cache.inputs, &data, Some(until)).await;
-                let add = move || {
-                    cache.add(batch);
-                    Ok(cache)
-                };
-                cache = off_thread(add).await?;
-            }
-
-            if !unread.is_empty() {
-                // Other queries can run meanwhile, because these blobs never change.
-                drop(cache);
-                let details = loader.details(unread).await;
-                cache = self.cache(account).await;
-                details.into_iter().for_each(|(digest, read)| cache.insert_details(digest, read));
+            read_details(cache, &loader, details).await;
+            match result {
+                Some(result) if needs_result => result.arrival().await,
+                Some(result) => drop(timeout_at(until.min(result.slow_at), result.arrival()).await),
+                None => {}
             }
         }
     }
+}
+
+/// Whether a caller waits for an asset that takes longer than [`crate::limits::SLOW_ASSET_WAIT`] to match.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum SlowAssets {
+    Await,
+    /// The asset is reported as pending.
+    Skip,
+}
+
+/// Unlocks the table, and adds the labels of `images`. If another caller is reading labels, this only waits
+/// for it, because its images are the same.
+async fn read_details(cache: Locked, loader: &Loader, images: Vec<Digest>) {
+    if images.is_empty() {
+        return;
+    }
+
+    let lock = Arc::clone(OwnedMutexGuard::mutex(&cache));
+    let turns = Arc::clone(&cache.details_turn);
+    let turn = turns.try_lock();
+    drop(cache);
+
+    if turn.is_err() {
+        return drop(turns.lock().await);
+    }
+
+    let details = loader.details(images).await;
+    let mut cache = lock.lock().await;
+    details.into_iter().for_each(|(digest, read)| cache.insert_details(digest, read));
 }
 
 /// Runs one step of long work, and unlocks the table. While users are reading it, the work then pauses for
@@ -276,11 +309,16 @@ pub(super) async fn background_turn<R: Send + 'static>(
 /// The next step toward a table that covers the selected assets.
 enum Work {
     FromIndex(Vec<(u32, Arc<Asset>)>),
-    /// The assets to match through their SBOMs, and the images whose labels to read.
-    FromDocuments {
-        sboms: Vec<(u32, Arc<Asset>)>,
-        details: Vec<Digest>,
-    },
+    FromDocuments(Documents),
+}
+
+struct Documents {
+    /// All selected assets that still have to be matched through their SBOMs.
+    sboms: Numbers,
+    /// Whether the table has the findings of any selected asset.
+    has_checked: bool,
+    /// The next images whose labels to read.
+    details: Vec<Digest>,
 }
 
 async fn next_work(
@@ -310,9 +348,12 @@ async fn next_work(
         let Cache { dates, table, .. } = &mut *cache;
         dates.update(table, &indexer.shared, account)?;
 
-        let sboms = cache.next_sboms(indexer, account, &needed);
-        let details = cache.next_details(&filter);
-        Ok((cache, Work::FromDocuments { sboms, details }))
+        let documents = Documents {
+            sboms: cache.pending_sboms(indexer, account, &needed),
+            has_checked: !needed.is_disjoint(&cache.table.checked),
+            details: cache.next_details(&filter),
+        };
+        Ok((cache, Work::FromDocuments(documents)))
     })
     .await
 }

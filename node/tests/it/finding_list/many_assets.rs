@@ -54,5 +54,6 @@ async fn findings_stay_overdue_when_their_advisory_changes_or_returns() {
     publish("2030-01-04", "3.2.4").await;
     fixture.node.admin.until(LIST, |page| page["finding_count"] == 0).await;
     publish("2030-01-05", "3.2.7").await;
-    fixture.node.admin.until(LIST, |page| page["rows"][0]["overdue_count"] == SOURCE_COUNT).await;
+    let page = fixture.node.admin.until(LIST, |page| page["finding_count"] == SOURCE_COUNT).await;
+    assert_eq!(page["rows"][0]["overdue_count"], SOURCE_COUNT, "{page}");
 }

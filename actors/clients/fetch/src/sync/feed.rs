@@ -19,7 +19,7 @@ use kedge_feeds::dataset::{Entry, InputManifest, MissingInput, NORMALIZER_VERSIO
 use kedge_feeds::source::{
     AMAZON_EXTRAS, Documents, Format, GO_ADVISORIES, NVD_LOOKUPS, single_release,
 };
-use kedge_task::try_blocking;
+use kedge_task::{Blocking, try_blocking};
 use std::sync::Arc;
 
 /// The result of a document, and its entry if that is not in the generation yet.
@@ -270,7 +270,12 @@ impl FeedSync {
                     Some(_) => None,
                     None => self.parser(source, &document).await,
                 };
-                let built = try_blocking(move || job.run(), stopped).await?;
+                let spawn = if source.is_large() {
+                    self.options.spawn_large_parser
+                } else {
+                    kedge_task::on_blocking_thread
+                };
+                let built = Blocking::start(move || job.run(), spawn).await.map_err(stopped)??;
                 built.map(Some).map_err(|reason| format!("{location}: {reason}"))
             }
             Ok(None) if kept => Err(format!("{location}: document no longer exists")),
