@@ -191,6 +191,8 @@ pub const INDEX_WAIT_TIMEOUT: Duration = Duration::from_secs(5);
 pub const SEARCH_MATCHING_TIMEOUT: Duration = Duration::from_secs(20);
 /// With more unindexed images, queries do not wait. About this many can be indexed during the wait.
 pub const INDEX_BACKLOG_MAX: usize = 1_000;
+/// Changes of an account's images that are remembered. A findings table that missed more compares all images.
+pub const IMAGE_CHANGES_KEPT: usize = 2_048;
 /// How long the results of matching are collected before they are added to an account's findings.
 pub const MATCHING_TURN: Duration = Duration::from_millis(500);
 /// How long queries wait for the result of one asset. They then report it as pending.

@@ -356,7 +356,7 @@ impl Matcher {
             if let Some(known) = self.recent.get(&key) {
                 return Ok(known);
             }
-            _turns = Some((own, self.turn_if_memory_is_short().await));
+            _turns = Some((own, self.memory_turn(&sbom).await));
         }
 
         let find = |dataset| {
@@ -384,7 +384,12 @@ impl Matcher {
         Ok(matches)
     }
 
-    async fn turn_if_memory_is_short(&self) -> Option<tokio::sync::MutexGuard<'_, ()>> {
+    /// Waits until no other large SBOM is being matched, if this one is large and memory is short.
+    pub(crate) async fn memory_turn(&self, sbom: &Sbom) -> Option<tokio::sync::MutexGuard<'_, ()>> {
+        if sbom.packages.len() <= LARGE_SBOM_PACKAGES {
+            return None;
+        }
+
         let free_bytes = self.shared.options.isolation.container.free_bytes()?;
         if free_bytes >= LARGE_MATCHING_FREE_BYTES {
             return None;

@@ -1,6 +1,7 @@
 //! Maps each account's images to their document numbers in the index. This restricts results to the
 //! account's own images, and shows which documents are still in use.
 
+use super::changes::ChangeLog;
 use super::facts::{Facts, ImageFilter};
 use super::finding_list::Asset;
 use super::lists::{ImageCursor, Listing, Lists, Order, WALK_SHARE};
@@ -37,8 +38,8 @@ pub(super) struct Images {
     pub(super) documented: BTreeSet<Digest>,
     pub(super) lists: Lists,
     pub(super) assets: HashMap<Digest, Arc<Asset>>,
-    /// Replaced with each change to `assets`, so that its identity shows whether they changed.
-    pub(super) version: Arc<()>,
+    /// The changes to `assets`.
+    pub(super) changes: ChangeLog,
     /// ID of the policy whose verdicts are in `lists`.
     pub(super) policy: String,
 }
@@ -78,7 +79,7 @@ impl Inventory {
         let images = self.accounts.entry(image.account.clone()).or_default();
         images.lists.put(facts);
         images.assets.insert(image.digest, Arc::new(Asset::of_image(image, facts)));
-        images.version = Arc::default();
+        images.changes.push(image.digest);
         match facts.has_documents {
             true => images.documented.insert(image.digest),
             false => images.documented.remove(&image.digest),
@@ -117,7 +118,7 @@ impl Inventory {
             images.lists.remove(digest);
             images.assets.remove(digest);
             images.documented.remove(digest);
-            images.version = Arc::default();
+            images.changes.push(*digest);
         }
     }
 

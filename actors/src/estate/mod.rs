@@ -13,6 +13,7 @@
 
 mod affected;
 mod builds;
+mod changes;
 mod corrected;
 mod facts;
 pub mod finding_list;

@@ -60,7 +60,7 @@ fn listed_assets(reader: &AssetReader<'_>) -> Vec<ListedAsset> {
     let listed = states.map(|state| ListedAsset {
         digest: state.asset.digest,
         is_image: state.asset.is_image(),
-        verdict: state.outcome(state.asset.verdict()),
+        verdict: state.own_outcome(),
     });
     listed.collect()
 }

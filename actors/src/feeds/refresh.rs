@@ -203,6 +203,7 @@ impl Run {
         };
         results.evict(image);
 
+        let _turn = matcher.memory_turn(&sbom).await;
         let before = matcher.with_inputs(self.update.before.clone(), Arc::clone(&statements));
         let after = matcher.with_inputs(Some(Arc::clone(&self.update.after)), statements);
         let compare = move || {

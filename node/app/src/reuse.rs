@@ -25,7 +25,7 @@ pub(crate) enum Freshness {
 pub(crate) struct Computed<V> {
     pub(crate) value: V,
     finished_at: Instant,
-    cost: Duration,
+    pub(crate) cost: Duration,
 }
 
 impl<V> Computed<V> {

@@ -258,6 +258,12 @@ impl Asset {
         self.verdicts.get(self.verdict_index?)
     }
 
+    /// Returns the verdict if it is the only one under any name.
+    #[must_use]
+    pub fn only_verdict(&self) -> Option<&StoredVerdict> {
+        self.verdict().filter(|_| self.verdicts.len() == 1)
+    }
+
     #[must_use]
     pub fn verdict_under(&self, name: &str) -> Option<&StoredVerdict> {
         stored_verdict::find(&self.verdicts, name)

@@ -17,7 +17,9 @@ use super::titles::Titles;
 use crate::checks::decisions::ActiveDecisions;
 use crate::checks::vex::Statements;
 use crate::estate::StoredVerdict;
+use crate::estate::changes::LogPosition;
 use crate::estate::indexer::{Indexer, active_policy};
+use crate::estate::inventory::Images;
 use crate::estate::lists::WALK_SHARE;
 use crate::limits::INDEX_RETRY;
 use crate::runtime::fault::Fault;
@@ -32,6 +34,7 @@ use kedge_state::row::StateError;
 use kedge_state::{source, team, triage, usage};
 use kedge_storage::keyspaces::Keyspace;
 use kedge_storage::kv::View;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::time::Instant;
 
@@ -70,9 +73,10 @@ pub(super) struct Cache {
     /// Held while labels are read, which also happens without the table's lock.
     pub(super) details_turn: Arc<tokio::sync::Mutex<()>>,
     pub(super) batches: SbomBatches,
-    /// The version of the images, the sources, and the policy and revision of their verdicts in the
-    /// table.
-    assets: (Option<Arc<()>>, Vec<Source>, (String, u64)),
+    /// The last change of an image that the table has.
+    image_position: Option<LogPosition>,
+    /// The sources in the table, and the policy and revision of their verdicts.
+    source_rows: (Vec<Source>, (String, u64)),
     /// The revision of the marks of assets in use that the sources reflect.
     use_revision: Option<u64>,
     /// The sources, converted.
@@ -117,9 +121,14 @@ impl Cache {
         let use_revision = handle.revision(Keyspace::UseMarks);
         let is_use_same =
             sources.is_empty() || use_revision.is_some() && use_revision == self.use_revision;
-        let are_sources_same = sources == self.assets.1 && revision == self.assets.2 && is_use_same;
-        if !are_sources_same {
-            self.sources = handle.read(|view| source_assets(view, &sources, &revision.0))?;
+
+        let rows = (sources, revision);
+        let mut earlier_sources = None;
+        if rows != self.source_rows || !is_use_same {
+            let (sources, (policy, _)) = &rows;
+            let assets = handle.read(|view| source_assets(view, sources, policy))?;
+            earlier_sources = Some(std::mem::replace(&mut self.sources, assets));
+            self.source_rows = rows;
             self.use_revision = use_revision;
         }
 
@@ -127,20 +136,33 @@ impl Cache {
             self.table.failed.clear();
         }
 
-        let inventory = indexer.inventory.read();
-        let images = inventory.of(account);
-        let version = images.map(|images| Arc::clone(&images.version));
-        let known_version = &self.assets.0;
-        let is_same = version.as_ref().map(Arc::as_ptr) == known_version.as_ref().map(Arc::as_ptr);
-        if !is_same || !are_sources_same {
-            let own = &self.sources;
-            self.table.set_assets(images.into_iter().flat_map(|it| it.assets.values()).chain(own));
-            self.assets = (version, sources, revision);
-        }
-        drop(inventory);
-
+        self.update_assets(indexer.inventory.read().of(account), earlier_sources);
         self.set_inputs(inputs);
         Ok(())
+    }
+
+    /// `earlier_sources` is set if the sources have changed.
+    fn update_assets(&mut self, images: Option<&Images>, earlier_sources: Option<Vec<Arc<Asset>>>) {
+        let position = images.map(|images| images.changes.end());
+        let changed_images = match (images, std::mem::replace(&mut self.image_position, position)) {
+            (Some(images), Some(earlier)) => images.changes.since(&earlier),
+            (None, None) => Some(Vec::new()),
+            (Some(_), None) | (None, Some(_)) => None,
+        };
+        let Some(changed_images) = changed_images else {
+            let all = images.into_iter().flat_map(|images| images.assets.values());
+            return self.table.set_assets(all.chain(&self.sources));
+        };
+
+        let image = |digest| (digest, images.and_then(|images| images.assets.get(&digest)));
+        let mut changes: BTreeMap<_, _> = changed_images.into_iter().map(image).collect();
+        if let Some(earlier) = earlier_sources {
+            changes.extend(earlier.iter().map(|source| (source.digest, None)));
+            changes.extend(self.sources.iter().map(|source| (source.digest, Some(source))));
+        }
+        if !changes.is_empty() {
+            self.table.change_assets(changes);
+        }
     }
 
     fn set_inputs(&mut self, inputs: Arc<MatchInputs>) {

@@ -76,6 +76,20 @@ impl Candidate<'_> {
             }
         }
     }
+
+    /// Like [`Self::for_each_finding`], for a few of the assets.
+    pub(super) fn for_each_finding_in(
+        &self,
+        assets: &Numbers,
+        mut visit: impl FnMut(u32, FirstSeen),
+    ) {
+        for set in &self.entry.copies {
+            let present = set & assets;
+            let selected =
+                self.entry.dates.of(&present).filter(|(it, _)| self.within.contains(*it));
+            selected.for_each(|(asset, first_seen)| visit(asset, first_seen));
+        }
+    }
 }
 
 /// Which of the assets with findings a scope has. An entry knows its count for the first two.

@@ -1,6 +1,8 @@
 //! The labels and base images of an account's images. Both come from blobs that never change, which
 //! are read once.
 
+mod lineages;
+
 use super::asset::{Asset, AssetKind};
 use super::table::Table;
 use crate::images::results::Lineage;
@@ -10,6 +12,7 @@ use kedge_artifact::text::wildcard;
 use kedge_artifact::time::Timestamp;
 use kedge_estate::Numbers;
 use kedge_layers::lineage::chain_ids;
+use lineages::{Lineages, Member};
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
@@ -49,7 +52,9 @@ pub(super) struct Details {
     /// The images that were built on each base image.
     pub(super) children: HashMap<u32, Numbers>,
     pub(super) bases: HashMap<u32, u32>,
-    is_outdated: bool,
+    lineages: Lineages,
+    /// The assets that `lineages` may lack.
+    unplaced: Numbers,
 }
 
 impl Details {
@@ -69,17 +74,35 @@ impl Details {
                 self.images.retain(|digest, _| table.number(digest).is_some());
                 self.texts.retain(|text| Arc::strong_count(text) > 1);
             }
-            // Asset numbers may have been reused.
-            (self.children, self.bases, self.is_outdated) = (HashMap::new(), HashMap::new(), true);
+
+            self.unplaced |= changed;
+            if changed.iter().any(|number| self.outdates_bases(table, number)) {
+                self.forget_bases(table);
+            }
         }
-        if self.is_outdated && self.missing.is_empty() {
+        if !self.unplaced.is_empty() && self.missing.is_empty() {
             self.find_bases(table);
         }
     }
 
+    fn outdates_bases(&self, table: &Table, changed: u32) -> bool {
+        let asset = table.sets.all.contains(changed).then(|| table.asset(changed));
+        let digests = asset.map(|asset| (asset.digest, asset.inputs.parent));
+
+        // An image can declare a base whose layers are unknown.
+        let is_unread_base =
+            self.children.contains_key(&changed) && !self.lineages.contains(changed);
+        is_unread_base || self.lineages.is_outdated_by(changed, digests)
+    }
+
+    fn forget_bases(&mut self, table: &Table) {
+        (self.children, self.bases, self.lineages) = Default::default();
+        self.unplaced = table.all();
+    }
+
     pub(super) fn insert(&mut self, (number, digest): (u32, Digest), read: Option<Source>) {
         self.missing.remove(number);
-        self.is_outdated = true;
+        self.unplaced.insert(number);
         let Some((labels, lineage)) = read else {
             self.unreadable.insert(number);
             self.failed_at.get_or_insert_with(Instant::now);
@@ -124,35 +147,40 @@ impl Details {
         select_label(annotations.chain(labels.map(|(key, value)| (&**key, &**value))), selector)
     }
 
-    /// An image's base is the one that it declares, or else the one that shares the most layers.
+    /// Finds the bases of the new images. If one of them may itself be a base, finds those of all images.
     fn find_bases(&mut self, table: &Table) {
-        let mut images: Vec<(u32, &Asset, &ImageDetails)> = Vec::new();
-        let mut stacks: HashMap<u64, u32> = HashMap::new();
-        let mut indexes: HashMap<(Digest, u64), u32> = HashMap::new();
-        for (digest, details) in &self.images {
-            let Some(number) = table.number(digest) else { continue };
+        let Self { images, lineages, children, bases, unplaced, .. } = self;
+        let member = |number: u32| {
             let asset = table.asset(number);
-            images.push((number, asset, details));
-            let (Some(lowest), Some(stack)) = (details.chain.first(), details.chain.last()) else {
-                continue;
-            };
-            // All nodes must choose the same among images with identical layers.
-            let known = stacks.entry(*stack).or_insert(number);
-            if *digest < table.asset(*known).digest {
-                *known = number;
-            }
-            // The lowest layer identifies the platform within an index.
-            indexes.insert((asset.inputs.parent, *lowest), number);
+            let ImageDetails { chain, declared_base, .. } = images.get(&asset.digest)?;
+            let parent = asset.inputs.parent;
+            Some(Member {
+                number,
+                digest: asset.digest,
+                parent,
+                chain,
+                declared_base: *declared_base,
+            })
+        };
+
+        let new = std::mem::take(unplaced) & &table.sets.all;
+        let mut members: Vec<Member<'_>> =
+            new.iter().filter(|number| !lineages.contains(*number)).filter_map(member).collect();
+
+        let mut has_new_base = false;
+        for member in &members {
+            has_new_base |= lineages.add(*member);
         }
-        (self.children, self.bases, self.is_outdated) = (HashMap::new(), HashMap::new(), false);
-        for (number, _, ImageDetails { chain, declared_base, .. }) in images {
-            let declared = declared_base.and_then(|digest| {
-                table.number(&digest).or_else(|| indexes.get(&(digest, *chain.first()?)).copied())
-            });
-            let by_layers = || chain.iter().rev().skip(1).find_map(|id| stacks.get(id).copied());
-            if let Some(base) = declared.filter(|base| *base != number).or_else(by_layers) {
-                self.bases.insert(number, base);
-                self.children.entry(base).or_default().insert(number);
+        if has_new_base {
+            members = table.sets.all.iter().filter_map(member).collect();
+            children.clear();
+            bases.clear();
+        }
+
+        for member in members {
+            if let Some(base) = lineages.base_of(member, |digest| table.number(digest)) {
+                bases.insert(member.number, base);
+                children.entry(base).or_default().insert(member.number);
             }
         }
     }

@@ -12,6 +12,9 @@ use kedge_artifact::time::Timestamp;
 use kedge_estate::Numbers;
 use std::cmp::Reverse;
 
+/// If the rows have less than one in this many of the selected assets, their findings are looked up.
+const SPARSE_SHARE: u64 = 16;
+
 /// The earliest dates in a group.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct RowDates {
@@ -132,14 +135,6 @@ pub(super) struct Grouper<'a> {
     pub(super) is_running: Vec<bool>,
 }
 
-/// An asset's place in [`Grouper::by_assets`].
-#[derive(Clone, Copy)]
-struct Member {
-    group: u32,
-    is_running: bool,
-    has_finding: bool,
-}
-
 impl<'a> Grouper<'a> {
     pub(super) fn new(selector: &'a Selector<'a>, running: &Numbers) -> Self {
         Self { selector, is_running: selector.cache.table.mask(running) }
@@ -170,46 +165,115 @@ impl<'a> Grouper<'a> {
         candidates: &'c [Candidate<'c>],
         sets: &[Numbers],
     ) -> Vec<Group<'c>> {
-        // The other assets are counted in one further share, which avoids a branch for each finding.
-        let other = u32::try_from(sets.len()).expect("there are fewer groups than assets");
-        let member = |is_running: &bool| Member {
-            group: other,
-            is_running: *is_running,
-            has_finding: false,
-        };
-        let mut members: Vec<Member> = self.is_running.iter().map(member).collect();
-        for (group, set) in (0..).zip(sets) {
-            set.iter().for_each(|number| members[number as usize].group = group);
-        }
+        let members = sets.iter().fold(Numbers::new(), |all, set| all | set);
+        let is_sparse = members.len() * SPARSE_SHARE < self.selector.scope.len();
 
+        let mut shares = Shares::new(sets, &self.is_running);
         let mut groups: Vec<Group<'c>> = sets.iter().map(|_| Group::default()).collect();
-        let mut shares = vec![Share::EMPTY; sets.len() + 1];
+        let mut few = Vec::new();
         for candidate in candidates {
             let Candidate { entry, state, is_selected, .. } = candidate;
             let overdue_before = self.selector.overdue_before(entry, *state);
-            candidate.for_each_finding(|asset, first_seen| {
-                let member = &mut members[asset as usize];
-                member.has_finding |= is_selected;
-                shares[member.group as usize].add(first_seen, overdue_before, member.is_running);
-            });
-
             let target_ms = self.selector.target_ms(entry, *state);
-            let mut take = |group: usize| {
-                let share = std::mem::replace(&mut shares[group], Share::EMPTY);
+            let mut take = |shares: &mut Shares, group: usize| {
+                let share = shares.take(group);
                 if let Some(group) = groups.get_mut(group).filter(|_| share.count > 0) {
                     group.add(candidate, share, target_ms);
                 }
             };
-            if candidate.count < sets.len() as u64 {
-                candidate.for_each_finding(|asset, _| take(members[asset as usize].group as usize));
+
+            if !is_sparse && candidate.count >= sets.len() as u64 {
+                shares.add_all(candidate, overdue_before);
+                (0..=sets.len()).for_each(|group| take(&mut shares, group));
+                continue;
+            }
+
+            let collect = |asset, first_seen| few.push((asset, first_seen));
+            if is_sparse {
+                candidate.for_each_finding_in(&members, collect);
             } else {
-                (0..=sets.len()).for_each(take);
+                candidate.for_each_finding(collect);
+            }
+            for (asset, first_seen) in &few {
+                shares.add(*asset, *first_seen, overdue_before, *is_selected);
+            }
+            for (asset, _) in few.drain(..) {
+                let group = shares.group_of(asset);
+                take(&mut shares, group);
             }
         }
 
         for (group, set) in groups.iter_mut().zip(sets) {
-            group.assets = set.iter().filter(|it| members[*it as usize].has_finding).collect();
+            group.assets = set.iter().filter(|it| shares.has_finding[*it as usize]).collect();
         }
         groups
+    }
+}
+
+/// The findings of one candidate in each group of assets. The other assets form one further group, which
+/// avoids a branch for each finding.
+struct Shares {
+    /// Two for each group: for the assets that do not run, and for those that do.
+    all: Vec<Share>,
+    /// By asset number: its position in `all`, and whether any candidate has a selected finding in it.
+    positions: Vec<u32>,
+    has_finding: Vec<bool>,
+}
+
+impl Shares {
+    fn new(sets: &[Numbers], is_running: &[bool]) -> Self {
+        let other = u32::try_from(2 * sets.len()).expect("there are fewer groups than assets");
+        let mut positions = vec![other; is_running.len()];
+        for (group, set) in (0..).zip(sets) {
+            for number in set.iter().map(|number| number as usize) {
+                positions[number] = 2 * group + u32::from(is_running[number]);
+            }
+        }
+
+        let all = vec![Share::EMPTY; 2 * (sets.len() + 1)];
+        Self { all, positions, has_finding: vec![false; is_running.len()] }
+    }
+
+    fn group_of(&self, asset: u32) -> usize {
+        self.positions[asset as usize] as usize / 2
+    }
+
+    fn add(
+        &mut self,
+        asset: u32,
+        first_seen: FirstSeen,
+        overdue_before: FirstSeen,
+        is_selected: bool,
+    ) {
+        self.has_finding[asset as usize] |= is_selected;
+        self.all[self.positions[asset as usize] as usize].add(first_seen, overdue_before, false);
+    }
+
+    /// Like [`Self::add`] for each finding. This loop takes most of the time of a list by team.
+    fn add_all(&mut self, candidate: &Candidate<'_>, overdue_before: FirstSeen) {
+        let all = self.all.as_mut_slice();
+        let positions = self.positions.as_slice();
+        let has_finding = &mut self.has_finding[..positions.len()];
+        let is_selected = candidate.is_selected;
+
+        candidate.for_each_finding(move |asset, first_seen| {
+            all[positions[asset as usize] as usize].add(first_seen, overdue_before, false);
+            if is_selected {
+                has_finding[asset as usize] = true;
+            }
+        });
+    }
+
+    /// Returns the findings of a group, and resets it.
+    fn take(&mut self, group: usize) -> Share {
+        let [idle, running] =
+            [0, 1].map(|offset| std::mem::replace(&mut self.all[2 * group + offset], Share::EMPTY));
+
+        Share {
+            count: idle.count + running.count,
+            overdue_count: idle.overdue_count + running.overdue_count,
+            earliest: idle.earliest.min(running.earliest),
+            is_running: running.count > 0,
+        }
     }
 }

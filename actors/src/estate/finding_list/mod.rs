@@ -92,6 +92,7 @@ pub use search::{Occurrence, VulnerabilityQuery, VulnerableImages};
 pub use selection::{FindingTotals, Proposal, RequestedFindings};
 pub use sightings::{FindingSet, Novelty, SightingChanges};
 pub use snapshot::{AssetSnapshot, FingerprintRules};
+pub use table::AssetBrief;
 pub use teams::{Namespace, Namespaces, TeamReport};
 pub use tickets::{Departure, TicketFindings};
 pub use waivers::{ChangedRisk, Hidden};

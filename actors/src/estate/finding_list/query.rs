@@ -252,30 +252,43 @@ impl<'a> Pager<'a> {
 
     /// Returns the rank of each asset that has a selected finding.
     fn asset_ranks(&self) -> Vec<(u32, Rank)> {
-        let mut ranks = vec![Rank::default(); self.grouper.is_running.len()];
-        let needs_all_keys = !matches!(self.query.order, RowOrder::Priority | RowOrder::Findings);
+        let is_running = &self.grouper.is_running;
+        let mut ranks = vec![Rank::default(); is_running.len()];
 
-        for candidate in self.selected() {
-            let rating = &candidate.entry.rating;
-            if needs_all_keys {
+        if matches!(self.query.order, RowOrder::Priority | RowOrder::Findings) {
+            for (rank, (priority, count)) in ranks.iter_mut().zip(self.priorities_and_counts()) {
+                rank.priority = priority;
+                rank.count = count.into();
+            }
+        } else {
+            for candidate in self.selected() {
+                let rating = &candidate.entry.rating;
                 candidate
                     .for_each_finding(|number, _| ranks[number as usize].add(rating, false, 1));
                 self.visit_dates(candidate, |number, date| ranks[number as usize].add_date(date));
-                continue;
             }
-
-            let priority = rating.priority(false);
-            candidate.for_each_finding(|number, _| {
-                let rank = &mut ranks[number as usize];
-                rank.priority = rank.priority.max(priority);
-                rank.count += 1;
-            });
         }
 
-        for (rank, is_running) in ranks.iter_mut().zip(&self.grouper.is_running) {
+        for (rank, is_running) in ranks.iter_mut().zip(is_running) {
             rank.priority = rank.priority.running_if(*is_running);
         }
         (0..).zip(ranks).filter(|(_, rank)| rank.count > 0).collect()
+    }
+
+    /// By asset number. Unlike whole ranks, these fit in the processor's cache.
+    fn priorities_and_counts(&self) -> Vec<(Priority, u32)> {
+        let mut all = vec![(Priority::default(), 0); self.grouper.is_running.len()];
+
+        for candidate in self.selected() {
+            let priority = candidate.entry.rating.priority(false);
+            let all = all.as_mut_slice();
+            candidate.for_each_finding(move |number, _| {
+                let (highest, count) = &mut all[number as usize];
+                *highest = priority.max(*highest);
+                *count += 1;
+            });
+        }
+        all
     }
 
     fn by_asset(&self) -> (Vec<FindingRow>, u64) {

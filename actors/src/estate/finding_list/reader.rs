@@ -10,6 +10,7 @@ use super::query::FindingQuery;
 use super::rating::Rating;
 use super::record::Record;
 use super::snapshot::{AssetSnapshot, FingerprintRules};
+use super::table::AssetBrief;
 use crate::estate::{Estate, StoredVerdict, off_thread};
 use crate::runtime::fault::Fault;
 use crate::usage::AssetsInUse;
@@ -36,6 +37,7 @@ pub enum Progress<'a> {
 pub struct AssetState<'a> {
     number: u32,
     pub asset: &'a Asset,
+    pub brief: AssetBrief,
     pub team: &'a str,
     pub progress: Progress<'a>,
     /// Whether some files or packages of a checked asset were not checked.
@@ -49,7 +51,17 @@ impl AssetState<'_> {
     /// the asset's findings are known.
     #[must_use]
     pub fn outcome(&self, verdict: Option<&StoredVerdict>) -> Outcome {
-        let outcome = verdict.map_or(Outcome::Incomplete, |it| it.outcome(self.has_gaps));
+        self.confirmed(verdict.map(|it| it.outcome(self.has_gaps)))
+    }
+
+    /// Returns the [`Self::outcome`] of [`Asset::verdict`].
+    #[must_use]
+    pub fn own_outcome(&self) -> Outcome {
+        self.confirmed(self.brief.outcomes.map(|both| both[usize::from(self.has_gaps)]))
+    }
+
+    fn confirmed(&self, outcome: Option<Outcome>) -> Outcome {
+        let outcome = outcome.unwrap_or(Outcome::Incomplete);
         if self.progress == Progress::Checked { outcome } else { outcome.max(Outcome::Incomplete) }
     }
 }
@@ -178,6 +190,7 @@ impl<'a> AssetReader<'a> {
             AssetState {
                 number,
                 asset,
+                brief: table.briefs[number as usize],
                 team: cache.teams.of(number),
                 progress,
                 has_gaps: with_gaps.contains(number),
@@ -189,10 +202,11 @@ impl<'a> AssetReader<'a> {
 
     /// Returns the assets that the filter omits only because they are not current.
     #[must_use]
-    pub fn older(&self) -> Vec<&'a Asset> {
+    pub fn older(&self) -> Vec<(&'a Asset, AssetBrief)> {
         let cache: &'a Cache = self.cache;
         let all = AssetFilter { include_older: true, ..self.filter.clone() }.select(cache);
-        (all - &self.scope).iter().map(|number| &**cache.table.asset(number)).collect()
+        let read = |number| (&**cache.table.asset(number), cache.table.briefs[number as usize]);
+        (all - &self.scope).iter().map(read).collect()
     }
 
     #[must_use]

@@ -1,5 +1,9 @@
 //! The in-memory findings of one account: each distinct record, with the set of its assets.
 
+mod assets;
+
+pub use assets::AssetBrief;
+
 use super::asset::{Asset, AssetKind};
 use super::coverage::UNCHECKED_PACKAGE;
 use super::dates::{Additions, Dates, EarliestSightings};
@@ -37,6 +41,8 @@ pub(super) struct Table {
     /// The generation that all findings are from.
     pub(super) data: Option<Arc<Dataset>>,
     assets: Vec<Option<Arc<Asset>>>,
+    /// By asset number. That of a free number is meaningless.
+    pub(super) briefs: Vec<AssetBrief>,
     numbers: HashMap<Digest, u32>,
     free: Vec<u32>,
     pub(super) sets: AssetSets,
@@ -221,6 +227,7 @@ impl Table {
         let old = std::mem::take(self);
         *self = Self {
             assets: old.assets,
+            briefs: old.briefs,
             numbers: old.numbers,
             free: old.free,
             sets: old.sets,
@@ -238,92 +245,6 @@ impl Table {
     /// Returns the subset of `assets` that passes `accept`.
     pub(super) fn subset(&self, assets: &Numbers, accept: impl Fn(&Asset) -> bool) -> Numbers {
         assets.iter().filter(|number| accept(self.asset(*number))).collect()
-    }
-
-    /// Replaces the assets, and drops the findings of those that were changed or deleted.
-    pub(super) fn set_assets<'a>(&mut self, assets: impl Iterator<Item = &'a Arc<Asset>>) {
-        let (mut is_present, mut outdated) = (vec![false; self.assets.len()], Numbers::new());
-        let mut added = Vec::new();
-        for asset in assets {
-            let Some(number) = self.number(&asset.digest) else {
-                added.push(Arc::clone(asset));
-                continue;
-            };
-            is_present[number as usize] = true;
-            let known = self.asset(number);
-            if !Arc::ptr_eq(known, asset) {
-                outdated.extend((known.inputs != asset.inputs).then_some(number));
-                if known.inputs == asset.inputs && known.annotations == asset.annotations {
-                    self.sets.set(number, Some(asset));
-                    self.assets[number as usize] = Some(Arc::clone(asset));
-                } else {
-                    self.take(number);
-                    self.put(number, Arc::clone(asset));
-                }
-            }
-        }
-        for (number, _) in (0..).zip(is_present).filter(|(_, is_present)| !is_present) {
-            if self.take(number).is_some() {
-                self.free.push(number);
-                outdated.insert(number);
-            }
-        }
-        self.invalidate(&outdated);
-        added.into_iter().for_each(|asset| self.add_asset(asset));
-        self.count_current();
-    }
-
-    /// Updates the counts of the entries for the assets that have become current, or no longer are.
-    fn count_current(&mut self) {
-        let changed = (&self.counted ^ &self.sets.current) & &self.checked;
-        let entering = self.padded(&(&changed - &self.counted));
-        let leaving = self.padded(&(&changed & &self.counted));
-        self.counted.clone_from(&self.sets.current);
-        if changed.is_empty() {
-            return;
-        }
-
-        for entry in &mut self.entries {
-            entry.current_count += entry.count_in(&entering);
-            entry.current_count -= entry.count_in(&leaving);
-        }
-    }
-
-    fn add_asset(&mut self, asset: Arc<Asset>) {
-        let number = self.free.pop().unwrap_or_else(|| {
-            self.assets.push(None);
-            u32::try_from(self.assets.len() - 1).expect("the assets would not fit in memory")
-        });
-        self.put(number, asset);
-    }
-
-    fn put(&mut self, number: u32, asset: Arc<Asset>) {
-        for name in &asset.repositories {
-            self.repositories.entry(name.clone()).or_default().push(number);
-        }
-        self.changed.insert(number);
-        self.sets.set(number, Some(&asset));
-        self.unread.reset(number, asset.gap_count);
-        self.numbers.insert(asset.digest, number);
-        self.resolved.get_mut().clear();
-        self.assets[number as usize] = Some(asset);
-    }
-
-    fn take(&mut self, number: u32) -> Option<Arc<Asset>> {
-        let asset = self.assets[number as usize].take()?;
-        for name in &asset.repositories {
-            let Some(others) = self.repositories.get_mut(name) else { continue };
-            others.retain(|other| *other != number);
-            if others.is_empty() {
-                self.repositories.remove(name);
-            }
-        }
-        self.changed.insert(number);
-        self.sets.set(number, None);
-        self.unread.reset(number, 0);
-        self.numbers.remove(&asset.digest);
-        self.resolved.get_mut().clear();
-        Some(asset)
     }
 
     /// Drops the findings of these assets, so that they are matched again.

@@ -1,6 +1,7 @@
 //! The list of images, sources and uploaded SBOMs. It counts with the table of findings, so each
 //! count equals the length of a list of findings.
 
+use super::window::Window;
 use crate::Context;
 use crate::error::AppError;
 use crate::findings::list::{Reader, UPDATING, to_finding_counts, to_kind};
@@ -10,8 +11,8 @@ use crate::runtime::inventory::running::placement_warning;
 use crate::system::status::stale_results_warning;
 use kedge_actors::estate::StoredVerdict;
 use kedge_actors::estate::finding_list::{
-    Asset, AssetFilter, AssetKind, AssetReader, AssetRisk, AssetState, FindingFilter, Progress,
-    Tally,
+    Asset, AssetBrief, AssetFilter, AssetKind, AssetReader, AssetRisk, AssetState, FindingFilter,
+    Progress, Tally,
 };
 use kedge_actors::estate::finding_list::{AssetSnapshot, FingerprintRules};
 use kedge_actors::reconcile::freshness::AccountInputs;
@@ -25,7 +26,7 @@ use kedge_artifact::advisory::SeverityRank;
 use kedge_artifact::digest::Digest;
 use kedge_policy::Outcome;
 use std::cmp::{Ordering, Reverse};
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 
 /// Maximum number of base images that a page offers as filters.
 const BASES_LISTED_MAX: usize = 50;
@@ -48,32 +49,6 @@ struct Listing {
     by_repository: bool,
     order: AssetOrder,
     window: Window,
-}
-
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Window {
-    pub(crate) offset: u64,
-    pub(crate) limit: usize,
-}
-
-impl Window {
-    /// Returns the rows of the page, and the offset of the next page. Sorts only as many rows as
-    /// necessary.
-    pub(crate) fn page<T>(
-        self,
-        mut rows: Vec<T>,
-        compare: impl Fn(&T, &T) -> Ordering,
-    ) -> (Vec<T>, Option<u64>) {
-        let offset = usize::try_from(self.offset).unwrap_or(usize::MAX);
-        let end = offset.saturating_add(self.limit);
-        let has_more = end < rows.len();
-        if has_more {
-            rows.select_nth_unstable_by(end, &compare);
-            rows.truncate(end);
-        }
-        rows.sort_unstable_by(&compare);
-        (rows.into_iter().skip(offset).collect(), has_more.then_some(end as u64))
-    }
 }
 
 /// Treats a blank parameter as absent.
@@ -168,8 +143,8 @@ impl Listing {
             && self.text.as_ref().is_none_or(|text| asset.matches_text(text))
     }
 
-    fn has_kind(&self, asset: &Asset) -> bool {
-        self.kind.is_none_or(|kind| kind == asset.kind)
+    fn has_kind(&self, brief: AssetBrief) -> bool {
+        self.kind.is_none_or(|kind| kind == brief.kind)
     }
 
     /// Also returns a snapshot for each row, if there is an active policy.
@@ -187,26 +162,28 @@ impl Listing {
         }
         let mut page = AssetPage { warnings: warnings(reader), ..AssetPage::default() };
         states.retain(|state| {
-            let (own, has_kind) = (verdict(state), self.has_kind(state.asset));
+            let (own, has_kind) = (verdict(state), self.has_kind(state.brief));
             let has_verdict = self.verdict.is_none_or(|verdict| verdict == own);
             if has_kind {
                 page.verdicts.add(own);
             }
-            *match state.asset.kind {
+            *match state.brief.kind {
                 AssetKind::Image => &mut page.kinds.image,
                 AssetKind::Source => &mut page.kinds.source,
                 AssetKind::Sbom => &mut page.kinds.sbom,
             } += u64::from(has_verdict);
             has_kind && has_verdict
         });
-        let older = reader.older().into_iter().filter(|it| self.has_kind(it) && self.matches(it));
-        let older: Vec<&Asset> = older.collect();
-        let repositories = repository_counts(&states, &older);
-        page.older_count = older.len() as u64;
-        page.superseded_count = older.iter().filter(|asset| asset.is_retired()).count() as u64;
 
-        let with_assets = repositories.values().filter(|(count, _)| *count > 0);
-        page.row_count = if self.by_repository { with_assets.count() } else { states.len() } as u64;
+        let mut older = reader.older();
+        older.retain(|(asset, brief)| self.has_kind(*brief) && self.matches(asset));
+        let retired: Vec<AssetBrief> =
+            older.iter().map(|(_, brief)| *brief).filter(|brief| brief.is_retired).collect();
+        page.older_count = older.len() as u64;
+        page.superseded_count = retired.len() as u64;
+
+        let repositories = repository_counts(&states, &retired);
+        page.row_count = if self.by_repository { repositories.len() } else { states.len() } as u64;
         page.base_images = base_images(&states);
 
         let mut snapshots = Vec::new();
@@ -214,7 +191,7 @@ impl Listing {
             let (states, next_offset) = self.sorted(reader, states);
             let rows = states.iter().zip(reader.risks(&states));
             let row = |(state, risk): (&AssetState<'_>, AssetRisk)| {
-                self.row(reader, state, &risk, repositories[state.asset.repository()])
+                self.row(reader, state, &risk, repositories[&state.brief.repository])
             };
             page.rows = rows.map(row).collect();
             page.next_offset = next_offset;
@@ -236,26 +213,27 @@ impl Listing {
         let ranked = states.into_iter().zip(&tallies).map(|(state, tally)| {
             (rank(self.order, verdict(&state), tally, self.containers(state.asset)), state)
         });
-        let mut ranked: Vec<(Rank, AssetState<'a>)> = ranked.collect();
-        let compare = |(rank, a): &(Rank, AssetState<'a>), (other, b): &(Rank, AssetState<'a>)| {
-            let first = match self.order {
-                AssetOrder::Team => a.team.cmp(b.team),
-                AssetOrder::Added => b.asset.added_at.cmp(&a.asset.added_at),
-                AssetOrder::Verdict
-                | AssetOrder::Findings
-                | AssetOrder::Exploited
-                | AssetOrder::Overdue
-                | AssetOrder::Running
-                | AssetOrder::Name => other.cmp(rank),
-            };
-            first.then_with(|| name_key(a.asset).cmp(&name_key(b.asset)))
+        let mut ranked: Vec<Ranked<'a>> = ranked.collect();
+        let by_order = |(rank, a): &Ranked<'a>, (other, b): &Ranked<'a>| match self.order {
+            AssetOrder::Team => a.team.cmp(b.team),
+            AssetOrder::Added => b.asset.added_at.cmp(&a.asset.added_at),
+            AssetOrder::Verdict
+            | AssetOrder::Findings
+            | AssetOrder::Exploited
+            | AssetOrder::Overdue
+            | AssetOrder::Running
+            | AssetOrder::Name => other.cmp(rank),
+        };
+        let compare = |a: &Ranked<'a>, b: &Ranked<'a>| {
+            by_order(a, b).then_with(|| name_key(a.1.asset).cmp(&name_key(b.1.asset)))
         };
 
         if self.by_repository {
-            let mut seen = HashSet::new();
-            ranked.sort_unstable_by(compare);
-            ranked.retain(|(_, state)| seen.insert(state.asset.repository()));
+            ranked = first_of_each_repository(ranked, compare);
         }
+
+        // Comparing names is slow, so only the rows that can be on the page get that far.
+        self.window.keep_leading(&mut ranked, by_order);
         let (page, next_offset) = self.window.page(ranked, compare);
         (page.into_iter().map(|(_, state)| state).collect(), next_offset)
     }
@@ -305,19 +283,34 @@ impl Listing {
     }
 }
 
+type Ranked<'a> = (Rank, AssetState<'a>);
+
+fn first_of_each_repository<'a>(
+    all: Vec<Ranked<'a>>,
+    compare: impl Fn(&Ranked<'a>, &Ranked<'a>) -> Ordering,
+) -> Vec<Ranked<'a>> {
+    let mut firsts: HashMap<u64, Ranked<'a>> = HashMap::new();
+    for row in all {
+        let first = firsts.entry(row.1.brief.repository);
+        first.and_modify(|it| *it = std::cmp::min_by(*it, row, &compare)).or_insert(row);
+    }
+    firsts.into_values().collect()
+}
+
 /// The numbers of matching assets and of omitted retired builds.
 type RepositoryCounts = (u64, u64);
 
-fn repository_counts<'a>(
-    states: &[AssetState<'a>],
-    older: &[&'a Asset],
-) -> HashMap<&'a str, RepositoryCounts> {
-    let mut counts: HashMap<&str, RepositoryCounts> = HashMap::new();
+/// Returns the counts of the repositories with a matching asset, by [`AssetBrief::repository`].
+fn repository_counts(
+    states: &[AssetState<'_>],
+    retired: &[AssetBrief],
+) -> HashMap<u64, RepositoryCounts> {
+    let mut counts: HashMap<u64, RepositoryCounts> = HashMap::with_capacity(states.len());
     for state in states {
-        counts.entry(state.asset.repository()).or_default().0 += 1;
+        counts.entry(state.brief.repository).or_default().0 += 1;
     }
-    for asset in older.iter().filter(|asset| asset.is_retired()) {
-        counts.entry(asset.repository()).or_default().1 += 1;
+    for brief in retired {
+        counts.entry(brief.repository).and_modify(|(_, count)| *count += 1);
     }
     counts
 }
@@ -398,7 +391,7 @@ pub(crate) const fn urgency(verdict: AssetVerdict) -> u64 {
 }
 
 fn verdict(state: &AssetState<'_>) -> AssetVerdict {
-    to_verdict(state.outcome(state.asset.verdict()))
+    to_verdict(state.own_outcome())
 }
 
 pub(crate) const fn to_verdict(outcome: Outcome) -> AssetVerdict {

@@ -18,6 +18,7 @@ pub(crate) mod sboms;
 pub(crate) mod sources;
 mod stigs;
 mod subscriptions;
+pub(crate) mod window;
 
 use crate::handler::Handler;
 

@@ -5,7 +5,8 @@ use super::inventory::running::placement;
 use super::inventory::running::placement_warning;
 use crate::Context;
 use crate::access::team_limits::intersect;
-use crate::assets::list::{self as assets, Rank, Window, lowercase};
+use crate::assets::list::{self as assets, Rank, lowercase};
+use crate::assets::window::Window;
 use crate::error::AppError;
 use crate::findings::list::to_finding_counts;
 use crate::findings::teams;
@@ -166,7 +167,9 @@ fn running_names(workload: &Workload, asset: &Asset) -> Vec<String> {
 
 /// Until a new running name has a verdict, the image's own verdict stands in for it.
 fn running_verdict<'a>(workload: &Workload, asset: &'a Asset) -> Option<&'a StoredVerdict> {
-    asset.worst_verdict(&running_names(workload, asset)).or(asset.verdict())
+    // Parsing the references is slow, and most images have one name.
+    let by_name = || asset.worst_verdict(&running_names(workload, asset)).or(asset.verdict());
+    asset.only_verdict().or_else(by_name)
 }
 
 /// For each of the account's images in the rows: its snapshot and its running names.

@@ -46,6 +46,8 @@ pub(super) fn holdings(
     let mut entries: Vec<&Entry> = table.entries.iter().filter(is_present).collect();
     entries.sort_unstable_by_key(|entry| entry.key.short());
 
+    // The loop reaches these much faster than the counts within the groups.
+    let mut counts: Vec<Vec<Count>> = vec![Vec::new(); groups.len()];
     for entry in entries {
         let key = entry.key.short();
         if earlier_keys.contains(&key) {
@@ -66,24 +68,26 @@ pub(super) fn holdings(
                 }
             };
 
-            open.iter()
-                .for_each(|number| last(&mut groups[positions[number as usize]], key).open += 1);
+            for number in &open {
+                last(&mut counts[positions[number as usize]], key).open += 1;
+            }
             for number in all - open {
-                last(&mut groups[positions[number as usize]], key).accepted += 1;
+                last(&mut counts[positions[number as usize]], key).accepted += 1;
             }
         }
     }
+    groups.iter_mut().zip(counts).for_each(|(group, counts)| group.counts = counts);
 
     causes::add(table, &mut groups, &positions, current, &arrivals, earlier);
     Holdings(groups)
 }
 
 /// Returns the count of a key that is not lower than any other in the group.
-fn last(group: &mut Group, key: u32) -> &mut Count {
-    if group.counts.last().is_none_or(|count| count.key != key) {
-        group.counts.push(Count { key, ..Count::default() });
+fn last(counts: &mut Vec<Count>, key: u32) -> &mut Count {
+    if counts.last().is_none_or(|count| count.key != key) {
+        counts.push(Count { key, ..Count::default() });
     }
-    group.counts.last_mut().expect("a count was just added if there was none")
+    counts.last_mut().expect("a count was just added if there was none")
 }
 
 /// Returns the groups without counts, and for each asset number the position of its group.
