@@ -169,7 +169,7 @@ def parse_options() -> argparse.Namespace:
     add("--images", type=int, default=IMAGES, help=f"number of generated images (default: {IMAGES})")
     add("--limit-mib", type=int, default=LIMIT_MIB, help=f"memory limit (default: {LIMIT_MIB})")
     add("--port", type=int, default=25_400, help="port of the generated registry on loopback (default: 25400)")
-    parser.set_defaults(nodes=1, accounts=1, seconds=30)
+    parser.set_defaults(nodes=1, accounts=1, neighbor=False, seconds=30)
 
     options = parser.parse_args()
     options.work = options.work.resolve()

@@ -6,6 +6,7 @@ Each of 30 people opens a console page about every 10 s, each of five pipelines 
 vulnerability that blocks every image. This incident lasts until every image that was loaded is blocked.
 
 With several accounts, the images and the people are spread over them, and the first has the pipelines and admission.
+With --neighbor, one person in a further, small account shows whether the busy accounts delay it.
 
 Several builds run in turn. The script prints a Markdown table with the ratio of the first to the last, and exits with
 status 1 if a request failed or the nodes disagree. Nodes read feeds from a generated mirror, and make no outside
@@ -48,13 +49,16 @@ PAUSE_S = 10
 # More than the pipelines add in the longest run.
 NEW_IMAGES_MAX = 10_000
 QUIET_ROUNDS = 9
+NEIGHBOR = "neighbor"
+NEIGHBOR_IMAGES = 30
+NEIGHBOR_PAUSE_S = 2
 # A node is idle if it uses less of a core for `IDLE_S`. Each account has periodic tasks.
 IDLE_CORES = 0.07
 IDLE_CORES_PER_ACCOUNT = 0.001
 IDLE_S = 3
 INCIDENT_POLL_S = 0.5
 # The numbers of images, nodes and accounts.
-PUBLISHED_SIZES = [(3_000, 1, 1)]
+PUBLISHED_SIZES = [(3_000, 1, 1), (3_000, 3, 1), (3_000, 1, 100), (30_000, 1, 1)]
 
 
 def policy(vulnerability: str) -> dict[str, object]:
@@ -135,17 +139,30 @@ class Rush:
         self.client("admin").sync_feeds()
 
         for account in self.accounts:
-            if account != "admin":
-                self.client("admin").call("POST", "/v2/accounts", {"name": account})
+            self.set_up_account(account)
 
-            client = self.client(account)
-            entry = {"registry": self.registry, "registry_type": "docker_v2", "registry_verify": False}
-            client.call("POST", "/v2/registries?validate=false", entry)
-            triage.set_team_rules(client)
+    def set_up_account(self, account: str) -> None:
+        if account != "admin":
+            self.client("admin").call("POST", "/v2/accounts", {"name": account})
 
-            record = client.get("/v2/policies?detail=true")[0]
-            record["policy"] = policy(self.incident.id) | {"id": record["policy_id"]}
-            client.call("PUT", f"/v2/policies/{record['policy_id']}?active=true", record)
+        client = self.client(account)
+        entry = {"registry": self.registry, "registry_type": "docker_v2", "registry_verify": False}
+        client.call("POST", "/v2/registries?validate=false", entry)
+        triage.set_team_rules(client)
+
+        record = client.get("/v2/policies?detail=true")[0]
+        record["policy"] = policy(self.incident.id) | {"id": record["policy_id"]}
+        client.call("PUT", f"/v2/policies/{record['policy_id']}?active=true", record)
+
+    def add_neighbor(self) -> Person:
+        self.set_up_account(NEIGHBOR)
+
+        client = self.client(NEIGHBOR)
+        for number in range(NEIGHBOR_IMAGES):
+            client.add(self.options.port, number)
+        self.wait_until_idle()
+
+        return Person(self.urls, NEIGHBOR, NEIGHBOR)
 
     def load(self) -> None:
         def add_share(index: int) -> None:
@@ -182,6 +199,9 @@ class Rush:
             person.open(random.choice(self.pages))
 
         traffic = Traffic()
+        if self.options.neighbor:
+            traffic.add("page of the neighbor", functools.partial(browse, self.add_neighbor()), NEIGHBOR_PAUSE_S)
+
         for number in range(PEOPLE):
             person = Person(self.urls, self.accounts[number % len(self.accounts)], f"user-{number}")
             traffic.add("page", functools.partial(browse, person), PAUSE_S)
@@ -280,6 +300,7 @@ def parse_options() -> argparse.Namespace:
     add("--images", type=int, default=3_000, help="number of images (default: 3000)")
     add("--nodes", type=int, default=1, help="number of nodes (default: 1)")
     add("--accounts", type=int, default=1, help="number of accounts (default: 1)")
+    add("--neighbor", action="store_true", help="add a small account with one person")
     add("--seconds", type=int, default=40, help="duration of the ordinary traffic (default: 40)")
     add("--work", type=pathlib.Path, help="keep data, logs and figures.json in this new directory")
     add("--port", type=int, default=25_400, help="port of the registry on loopback (default: 25400)")

@@ -304,7 +304,8 @@ pub const RUNNING_COUNTS_EXACT_MAX: usize = 1_000;
 pub const ACCOUNTS_COUNTED_MAX: usize = 1_000;
 /// Up to this many images, a result is exact even if the caller accepts an approximate one.
 pub const EXACT_IMAGES_MAX: u64 = 500;
-/// An approximate result is replaced after this multiple of its computing time, within the next two limits.
+/// An approximate result is replaced after this multiple of its computing time, but no sooner than the
+/// next limit, and no later than half of the age at which it expires.
 pub const APPROXIMATE_PAUSE_FACTOR: u32 = 50;
 pub const APPROXIMATE_AGE_MIN: Duration = Duration::from_secs(5);
 pub const APPROXIMATE_AGE_MAX: Duration = Duration::from_secs(120);

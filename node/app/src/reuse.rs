@@ -35,9 +35,13 @@ impl<V> Computed<V> {
 
     /// For a caller that accepts an approximate result. An expensive one is replaced less often.
     pub(crate) fn approximate_freshness(&self) -> Freshness {
+        // A result that is in use must be replaced before it expires, or a request would wait for it.
+        let pause = self.cost * APPROXIMATE_PAUSE_FACTOR;
+        let due_age = pause.clamp(APPROXIMATE_AGE_MIN, APPROXIMATE_AGE_MAX / 2);
+
         if self.age() >= APPROXIMATE_AGE_MAX {
             Freshness::Expired
-        } else if self.age() >= (self.cost * APPROXIMATE_PAUSE_FACTOR).max(APPROXIMATE_AGE_MIN) {
+        } else if self.age() >= due_age {
             Freshness::Due
         } else {
             Freshness::Current
@@ -196,6 +200,18 @@ mod tests {
         let results =
             futures::join!(get(failure.boxed()), get(needs_third.boxed()), get(third.boxed()));
         assert_eq!((results.0.ok(), results.1.ok(), results.2.ok()), (None, Some(2), Some(3)));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_expensive_result_is_due_before_it_expires() {
+        let last = Computed { value: (), finished_at: Instant::now(), cost: APPROXIMATE_AGE_MAX };
+        assert_eq!(last.approximate_freshness(), Freshness::Current);
+
+        tokio::time::advance(APPROXIMATE_AGE_MAX / 2).await;
+        assert_eq!(last.approximate_freshness(), Freshness::Due);
+
+        tokio::time::advance(APPROXIMATE_AGE_MAX / 2).await;
+        assert_eq!(last.approximate_freshness(), Freshness::Expired);
     }
 
     #[tokio::test]

@@ -60,6 +60,19 @@ impl Entry {
         }
     }
 
+    /// Returns a copy that has only the record and its assets.
+    pub(super) fn undated_copy(&self) -> Self {
+        Self {
+            record: Arc::clone(&self.record),
+            id_hashes: Box::default(),
+            dates: Dates::default(),
+            text: String::new(),
+            copies: self.copies.clone(),
+            partly_closed: BTreeMap::new(),
+            ..*self
+        }
+    }
+
     /// Replaces the record with one that has other scores.
     pub(super) fn rate(&mut self, record: Record) {
         if record != *self.record {

@@ -3,6 +3,8 @@
 //! An account can have millions of findings, so the loops over them only count and compare dates.
 //! Everything else is done once for each candidate and row.
 
+mod scan;
+
 use super::candidates::{Candidate, Selector};
 use super::counts::Tally;
 use super::dates::FirstSeen;
@@ -10,6 +12,7 @@ use super::query::{Grouping, Rank};
 use super::rating::Priority;
 use kedge_artifact::time::Timestamp;
 use kedge_estate::Numbers;
+use scan::{Scan, Shares};
 use std::cmp::Reverse;
 
 /// If the rows have less than one in this many of the selected assets, their findings are looked up.
@@ -65,6 +68,11 @@ impl BitSet {
         self.0[word] |= 1 << (number % 64);
     }
 
+    fn unite(&mut self, other: &Self) {
+        self.0.resize(self.0.len().max(other.0.len()), 0);
+        self.0.iter_mut().zip(&other.0).for_each(|(own, word)| *own |= word);
+    }
+
     pub(super) fn count(&self) -> u64 {
         self.0.iter().map(|word| u64::from(word.count_ones())).sum()
     }
@@ -115,8 +123,12 @@ impl<'a> Group<'a> {
         self.packages.insert(entry.package);
         self.dates.add(share, target_ms);
 
-        // An open finding represents the group even if a decided one has a higher priority.
-        let priority = rating.priority(share.is_running);
+        self.offer(rating.priority(share.is_running), candidate);
+        self.rank.add(rating, share.is_running, share.count.into());
+    }
+
+    /// An open finding represents the group even if a decided one has a higher priority.
+    fn offer(&mut self, priority: Priority, candidate: &'a Candidate<'a>) {
         let order = |priority, it: &'a Candidate<'a>| {
             (it.state, Reverse(priority), &it.entry.record, it.decision.map(|it| it.row.id))
         };
@@ -124,7 +136,23 @@ impl<'a> Group<'a> {
         if self.first.is_none_or(is_before) {
             self.first = Some((priority, candidate));
         }
-        self.rank.add(rating, share.is_running, share.count.into());
+    }
+
+    /// Adds what [`Self::add`] has added to another group.
+    fn absorb(&mut self, other: &Self) {
+        self.tally.absorb(&other.tally);
+        self.rank.absorb(&other.rank);
+        self.vulnerabilities.unite(&other.vulnerabilities);
+        self.packages.unite(&other.packages);
+
+        self.dates = RowDates {
+            first_seen: earlier(self.dates.first_seen, other.dates.first_seen),
+            due_at: earlier(self.dates.due_at, other.dates.due_at),
+            overdue_count: self.dates.overdue_count + other.dates.overdue_count,
+        };
+        if let Some((priority, candidate)) = other.first {
+            self.offer(priority, candidate);
+        }
     }
 }
 
@@ -168,112 +196,26 @@ impl<'a> Grouper<'a> {
         let members = sets.iter().fold(Numbers::new(), |all, set| all | set);
         let is_sparse = members.len() * SPARSE_SHARE < self.selector.scope.len();
 
-        let mut shares = Shares::new(sets, &self.is_running);
+        let deadline = |Candidate { entry, state, .. }: &Candidate<'_>| {
+            (self.selector.overdue_before(entry, *state), self.selector.target_ms(entry, *state))
+        };
+        let scan = Scan {
+            candidates,
+            deadlines: candidates.iter().map(deadline).collect(),
+            few_members: is_sparse.then_some(members),
+            empty: Shares::new(sets, &self.is_running),
+        };
+
         let mut groups: Vec<Group<'c>> = sets.iter().map(|_| Group::default()).collect();
-        let mut few = Vec::new();
-        for candidate in candidates {
-            let Candidate { entry, state, is_selected, .. } = candidate;
-            let overdue_before = self.selector.overdue_before(entry, *state);
-            let target_ms = self.selector.target_ms(entry, *state);
-            let mut take = |shares: &mut Shares, group: usize| {
-                let share = shares.take(group);
-                if let Some(group) = groups.get_mut(group).filter(|_| share.count > 0) {
-                    group.add(candidate, share, target_ms);
-                }
-            };
-
-            if !is_sparse && candidate.count >= sets.len() as u64 {
-                shares.add_all(candidate, overdue_before);
-                (0..=sets.len()).for_each(|group| take(&mut shares, group));
-                continue;
-            }
-
-            let collect = |asset, first_seen| few.push((asset, first_seen));
-            if is_sparse {
-                candidate.for_each_finding_in(&members, collect);
-            } else {
-                candidate.for_each_finding(collect);
-            }
-            for (asset, first_seen) in &few {
-                shares.add(*asset, *first_seen, overdue_before, *is_selected);
-            }
-            for (asset, _) in few.drain(..) {
-                let group = shares.group_of(asset);
-                take(&mut shares, group);
-            }
+        let mut has_finding = vec![false; self.is_running.len()];
+        for (part, shares) in scan.run() {
+            groups.iter_mut().zip(part).for_each(|(group, other)| group.absorb(&other));
+            has_finding.iter_mut().zip(shares.has_finding).for_each(|(own, other)| *own |= other);
         }
 
         for (group, set) in groups.iter_mut().zip(sets) {
-            group.assets = set.iter().filter(|it| shares.has_finding[*it as usize]).collect();
+            group.assets = set.iter().filter(|it| has_finding[*it as usize]).collect();
         }
         groups
-    }
-}
-
-/// The findings of one candidate in each group of assets. The other assets form one further group, which
-/// avoids a branch for each finding.
-struct Shares {
-    /// Two for each group: for the assets that do not run, and for those that do.
-    all: Vec<Share>,
-    /// By asset number: its position in `all`, and whether any candidate has a selected finding in it.
-    positions: Vec<u32>,
-    has_finding: Vec<bool>,
-}
-
-impl Shares {
-    fn new(sets: &[Numbers], is_running: &[bool]) -> Self {
-        let other = u32::try_from(2 * sets.len()).expect("there are fewer groups than assets");
-        let mut positions = vec![other; is_running.len()];
-        for (group, set) in (0..).zip(sets) {
-            for number in set.iter().map(|number| number as usize) {
-                positions[number] = 2 * group + u32::from(is_running[number]);
-            }
-        }
-
-        let all = vec![Share::EMPTY; 2 * (sets.len() + 1)];
-        Self { all, positions, has_finding: vec![false; is_running.len()] }
-    }
-
-    fn group_of(&self, asset: u32) -> usize {
-        self.positions[asset as usize] as usize / 2
-    }
-
-    fn add(
-        &mut self,
-        asset: u32,
-        first_seen: FirstSeen,
-        overdue_before: FirstSeen,
-        is_selected: bool,
-    ) {
-        self.has_finding[asset as usize] |= is_selected;
-        self.all[self.positions[asset as usize] as usize].add(first_seen, overdue_before, false);
-    }
-
-    /// Like [`Self::add`] for each finding. This loop takes most of the time of a list by team.
-    fn add_all(&mut self, candidate: &Candidate<'_>, overdue_before: FirstSeen) {
-        let all = self.all.as_mut_slice();
-        let positions = self.positions.as_slice();
-        let has_finding = &mut self.has_finding[..positions.len()];
-        let is_selected = candidate.is_selected;
-
-        candidate.for_each_finding(move |asset, first_seen| {
-            all[positions[asset as usize] as usize].add(first_seen, overdue_before, false);
-            if is_selected {
-                has_finding[asset as usize] = true;
-            }
-        });
-    }
-
-    /// Returns the findings of a group, and resets it.
-    fn take(&mut self, group: usize) -> Share {
-        let [idle, running] =
-            [0, 1].map(|offset| std::mem::replace(&mut self.all[2 * group + offset], Share::EMPTY));
-
-        Share {
-            count: idle.count + running.count,
-            overdue_count: idle.overdue_count + running.overdue_count,
-            earliest: idle.earliest.min(running.earliest),
-            is_running: running.count > 0,
-        }
     }
 }

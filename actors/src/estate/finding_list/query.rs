@@ -110,6 +110,19 @@ impl Rank {
         self.removable_risk += count * rating.removable_risk;
     }
 
+    pub(super) fn absorb(&mut self, other: &Self) {
+        *self = Self {
+            priority: self.priority.max(other.priority),
+            severity: self.severity.max(other.severity),
+            epss: self.epss.max(other.epss),
+            count: self.count + other.count,
+            stops_attack: self.stops_attack || other.stops_attack,
+            fixes_critical: self.fixes_critical || other.fixes_critical,
+            removable_risk: self.removable_risk + other.removable_risk,
+            date: self.date.max(other.date),
+        };
+    }
+
     fn add_date(&mut self, date: Option<Timestamp>) {
         self.date = self.date.max(date.map(Reverse));
     }

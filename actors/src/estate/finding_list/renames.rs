@@ -38,6 +38,19 @@ impl Table {
         !earlier.any(|other| other.copies.first().is_some_and(|set| set.contains(asset)))
     }
 
+    /// Returns those of `assets` that have the entry and pass [`Self::has_replaced`].
+    pub(super) fn having_replaced(
+        &self,
+        entry: &Entry,
+        predecessor: FindingKey,
+        assets: &Numbers,
+    ) -> Numbers {
+        let earlier = self.in_other_packages(entry).filter(|other| other.key == predecessor);
+        let sets = earlier.filter_map(|other| other.copies.first());
+
+        sets.fold(&entry.copies[0] & assets, |rest, set| rest - set)
+    }
+
     /// Returns those of `assets` in which the entry has replaced the package of a subject. The subject
     /// must be about the entry's vulnerability.
     pub(super) fn replacing(&self, entry: &Entry, subject: &Subject, assets: &Numbers) -> Numbers {

@@ -96,7 +96,7 @@ pub(super) struct Table {
 }
 
 /// The assets with each property that every query needs.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct AssetSets {
     pub(super) all: Numbers,
     pub(super) latest: Numbers,
@@ -240,6 +240,26 @@ impl Table {
             ..Self::default()
         };
         self.shared.is_modified = true;
+    }
+
+    /// Returns a copy for a slow reader, which need not keep the table locked. It has the assets with their
+    /// findings and gaps, but no first-seen times, and must not be changed or queried.
+    pub(super) fn undated_copy(&self) -> Self {
+        Self {
+            assets: self.assets.clone(),
+            numbers: self.numbers.clone(),
+            sets: self.sets.clone(),
+            unread: self.unread.clone(),
+            repositories: self.repositories.clone(),
+            entries: self.entries.iter().map(Entry::undated_copy).collect(),
+            os_entries: self.os_entries.clone(),
+            package_names: self.package_names.clone(),
+            checked: self.checked.clone(),
+            gaps: self.gaps.clone(),
+            package_gaps: self.package_gaps.clone(),
+            failed: self.failed.clone(),
+            ..Self::default()
+        }
     }
 
     /// Returns the subset of `assets` that passes `accept`.

@@ -25,7 +25,7 @@ pub struct Namespace {
 pub type Namespaces = HashMap<Digest, Vec<Arc<Namespace>>>;
 
 /// The assets of each team.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct Teams {
     /// With the repository patterns in lowercase.
     rules: Vec<TeamRule>,

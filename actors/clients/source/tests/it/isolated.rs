@@ -4,6 +4,7 @@ use crate::fixture::{Put, Store, layers, options, registry_source, run_layout, s
 use kedge_artifact::digest::Digest;
 use kedge_catalogers::binary::UserClassifiers;
 use kedge_layers::layer::{LayerError, LayerFacts};
+use kedge_source::isolate::call::{CallError, call};
 use kedge_source::isolate::child::{self, ChildLayer};
 use kedge_source::isolate::{Crash, End};
 use kedge_source::{
@@ -215,8 +216,7 @@ async fn a_child_gets_no_more_than_its_budget() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_growing_child_in_a_full_container_is_stopped_and_can_be_retried() {
+fn full_container() -> (tempfile::TempDir, ContainerMemory) {
     let root = tempfile::tempdir().unwrap();
     for (name, content) in [
         ("proc/self/cgroup", "0::/\n"),
@@ -229,6 +229,29 @@ async fn a_growing_child_in_a_full_container_is_stopped_and_can_be_retried() {
     }
 
     let container = ContainerMemory::detect(root.path());
+    (root, container)
+}
+
+#[test]
+fn a_call_that_runs_out_of_a_reduced_budget_blames_the_container() {
+    let (_root, container) = full_container();
+    let abort_with = |memory_bytes| {
+        let isolation = Isolation {
+            program: "/bin/sh".into(),
+            arguments: vec!["-c".into(), "ulimit -c 0; kill -ABRT $$".into()],
+            budget: ChildBudget { memory_bytes, ..ChildBudget::default() },
+            container: container.clone(),
+        };
+        call(&isolation, b"", 0).unwrap_err()
+    };
+
+    assert!(matches!(abort_with(1 << 30), CallError::ContainerFull { .. }));
+    assert!(matches!(abort_with(1 << 20), CallError::Memory));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_growing_child_in_a_full_container_is_stopped_and_can_be_retried() {
+    let (_root, container) = full_container();
     let budget = ChildBudget { memory_bytes: 4 << 30, ..ChildBudget::default() };
     let isolation = Some(Isolation { container, ..isolation(budget) });
     let error = fate_with("grow", AnalyzeOptions { isolation, ..options(2) }).await;

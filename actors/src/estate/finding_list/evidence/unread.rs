@@ -39,7 +39,7 @@ impl UnreadFiles {
 
 /// The gaps of a table's assets, by asset number. They are also needed for older assets that were
 /// never matched, so they come from the index.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(in crate::estate) struct UnreadByAsset {
     known: HashMap<u32, UnreadFiles>,
     /// The assets whose IDs have not been read.

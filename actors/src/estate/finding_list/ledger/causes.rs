@@ -135,7 +135,7 @@ fn add_renames(
         let former_keys = FindingKey::under_other_ids(entry.record.identity()).chain(predecessors);
 
         for former in former_keys.filter(|former| known.contains(&former.short())) {
-            for number in &entry.copies[0] & &changed {
+            for number in table.having_replaced(entry, former, &changed) {
                 let position = positions[number as usize];
                 let group = &mut groups[position];
                 let before = &earlier_keys[&position];
@@ -147,7 +147,6 @@ fn add_renames(
                         || group.count(former.short()).is_none()
                             && !group.renamed.contains_key(&former.short()));
                 if !is_candidate
-                    || !table.has_replaced(entry, former, number)
                     || !is_new && have_shared_a_build(table, entry, former, &group.repository)
                 {
                     continue;

@@ -7,19 +7,43 @@ use crate::estate::finding_list::details::prefix;
 use crate::estate::finding_list::entry::Entry;
 use crate::estate::finding_list::record::State;
 use crate::estate::finding_list::table::Table;
+use crate::estate::finding_list::teams::Teams;
 use kedge_artifact::advisory::SeverityRank;
 use kedge_estate::Numbers;
 use kedge_model::build::Supersession;
 use std::collections::{BTreeMap, HashMap, HashSet};
 
+/// What the ledger reads of a cache. Counting a large account takes seconds, which queries must not wait for.
+pub(super) struct Findings {
+    pub(super) table: Table,
+    teams: Teams,
+    /// The assets in which decisions close an entry, by its position.
+    decided: HashMap<usize, Numbers>,
+}
+
+impl Findings {
+    pub(super) fn copy(Cache { table, overlay, teams, .. }: &Cache) -> Self {
+        let mut decided = HashMap::new();
+        for (position, entry) in table.entries.iter().enumerate() {
+            if let Some(all) =
+                entry.copies.first().filter(|_| overlay.may_be_about(table, position))
+            {
+                decided.insert(position, all - overlay.undecided(entry, all.clone()));
+            }
+        }
+
+        Self { table: table.undated_copy(), teams: teams.clone(), decided }
+    }
+}
+
 pub(super) fn holdings(
-    cache: &Cache,
+    findings: &Findings,
     current: &Numbers,
     earlier: &Holdings,
     marks: &[Supersession],
 ) -> Holdings {
-    let table = &cache.table;
-    let (mut groups, positions) = groups(cache, current);
+    let table = &findings.table;
+    let (mut groups, positions) = groups(findings, current);
 
     let known: HashSet<u64> = earlier.0.iter().flat_map(|group| group.assets.clone()).collect();
     let departed = marks.iter().filter(|mark| known.contains(&prefix(&mark.image)));
@@ -42,13 +66,13 @@ pub(super) fn holdings(
         earlier.0.iter().flat_map(|group| &group.counts).map(|count| count.key).collect()
     };
 
-    let is_present = |it: &&Entry| it.record.state != State::Suppressed && !it.copies.is_empty();
-    let mut entries: Vec<&Entry> = table.entries.iter().filter(is_present).collect();
-    entries.sort_unstable_by_key(|entry| entry.key.short());
+    let mut entries: Vec<(usize, &Entry)> = table.entries.iter().enumerate().collect();
+    entries.retain(|(_, it)| it.rating.state != State::Suppressed && !it.copies.is_empty());
+    entries.sort_unstable_by_key(|(_, entry)| entry.key.short());
 
     // The loop reaches these much faster than the counts within the groups.
     let mut counts: Vec<Vec<Count>> = vec![Vec::new(); groups.len()];
-    for entry in entries {
+    for (position, entry) in entries {
         let key = entry.key.short();
         if earlier_keys.contains(&key) {
             for number in &entry.copies[0] & &arrivals {
@@ -62,7 +86,9 @@ pub(super) fn holdings(
         for copies in &entry.copies {
             let all = copies & &padded;
             let open = match entry.record.state {
-                State::Open => cache.overlay.undecided(entry, all.clone()),
+                State::Open => {
+                    findings.decided.get(&position).map_or_else(|| all.clone(), |it| &all - it)
+                }
                 State::Accepted | State::NotAffected | State::Suppressed | State::Fixed => {
                     Numbers::new()
                 }
@@ -91,12 +117,11 @@ fn last(counts: &mut Vec<Count>, key: u32) -> &mut Count {
 }
 
 /// Returns the groups without counts, and for each asset number the position of its group.
-fn groups(cache: &Cache, current: &Numbers) -> (Vec<Group>, Vec<usize>) {
-    let table = &cache.table;
+fn groups(Findings { table, teams, .. }: &Findings, current: &Numbers) -> (Vec<Group>, Vec<usize>) {
     let mut members: BTreeMap<(&str, &str), Vec<u32>> = BTreeMap::new();
     for number in current {
         let repository = table.asset(number).repository();
-        members.entry((cache.teams.of(number), repository)).or_default().push(number);
+        members.entry((teams.of(number), repository)).or_default().push(number);
     }
 
     let mut groups = Vec::with_capacity(members.len());

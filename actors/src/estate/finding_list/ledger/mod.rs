@@ -133,9 +133,12 @@ impl Estate {
                 return Ok(None);
             }
 
-            let mut holdings = count::holdings(&cache, &current, &earlier, &marks);
-            let fate = count::fates(&cache.table, &current);
+            let findings = count::Findings::copy(&cache);
             drop(cache);
+
+            let mut holdings = count::holdings(&findings, &current, &earlier, &marks);
+            let fate = count::fates(&findings.table, &current);
+            drop(findings);
 
             if keeps_waiting {
                 holdings.keep_waiting(&earlier);
