@@ -197,6 +197,8 @@ pub const IMAGE_CHANGES_KEPT: usize = 2_048;
 pub const MATCHING_TURN: Duration = Duration::from_millis(500);
 /// How long queries wait for the result of one asset. They then report it as pending.
 pub const SLOW_ASSET_WAIT: Duration = Duration::from_secs(2);
+/// How long a request waits to learn which feeds an account needs. It then considers all feeds.
+pub const SCOPES_WAIT: Duration = Duration::from_secs(2);
 /// Batches of SBOMs that are matched at once for one account, so that a slow one does not delay the next.
 pub const SBOM_BATCHES_MAX: usize = 3;
 /// For how long after a query background work on the same table leaves gaps for further queries.

@@ -38,7 +38,7 @@ pub(super) struct Indexer {
     pub(super) inventory: RwLock<Inventory>,
     pending: Mutex<PendingChanges>,
     pub(super) scopes: RwLock<Scopes>,
-    pub(super) updating_scopes: Mutex<()>,
+    pub(super) updating_scopes: Arc<tokio::sync::Mutex<()>>,
 }
 
 /// Changes that are not yet applied to the inventory.

@@ -4,8 +4,10 @@
 use super::indexer::{Indexer, fault};
 use super::row::{NAME, Row};
 use super::vulnerable::{Source, find};
+use super::{Estate, off_thread};
 use crate::checks::inputs::coverage_key;
 use crate::runtime::fault::Fault;
+use crate::runtime::pinned::Priority;
 use kedge_artifact::package::PackageKind;
 use kedge_estate::Numbers;
 use kedge_feeds::dataset::Dataset;
@@ -76,11 +78,28 @@ fn hash(row: &[u8]) -> u64 {
     hasher.finish()
 }
 
+impl Estate {
+    /// Finds the scopes of the documents that were not examined with the active generation's feeds. Work that
+    /// has begun continues if the future is dropped.
+    pub(super) async fn update_scopes(&self) -> Result<(), Fault> {
+        let turn = Arc::clone(&self.indexer.updating_scopes).lock_owned().await;
+        let Some(data) = self.matcher.dataset().await? else { return Ok(()) };
+
+        let indexer = Arc::clone(&self.indexer);
+        off_thread(move || {
+            let _turn = turn;
+            let has_same_feeds = indexer.scopes.read().coverage_key == coverage_key(&data);
+            let priority = if has_same_feeds { Priority::Normal } else { Priority::Background };
+
+            priority.run(|| indexer.update_scopes(&data))
+        })
+        .await
+    }
+}
+
 impl Indexer {
-    /// Finds the scopes of documents that were not examined yet. Blocks; a generation with other
-    /// feeds takes a few seconds per 100,000 distinct packages.
-    pub(super) fn update_scopes(&self, data: &Dataset) -> Result<(), Fault> {
-        let _turn = self.updating_scopes.lock();
+    /// Blocks; a generation with other feeds takes a few seconds per 100,000 distinct packages.
+    fn update_scopes(&self, data: &Dataset) -> Result<(), Fault> {
         let coverage_key = coverage_key(data);
         self.index.flush(true).map_err(fault)?;
         let (is_same, examined) = {

@@ -4,11 +4,11 @@ use super::Estate;
 use super::finding_list::{AssetFilter, AssetReader, FindingQuery, Tally};
 use super::inventory::IndexCoverage;
 use crate::feeds::age::{self, FeedAge};
+use crate::limits::SCOPES_WAIT;
 use crate::runtime::fault::Fault;
 use kedge_artifact::advisory::SeverityRank;
 use kedge_artifact::digest::Digest;
 use kedge_estate::Numbers;
-use kedge_feeds::dataset::Dataset;
 use kedge_model::account::Account;
 use kedge_model::day::{Day, EXPLOITED_UNKNOWN};
 use kedge_model::image::AnalysisState;
@@ -16,6 +16,7 @@ use kedge_model::tokens::AccountName;
 use kedge_policy::Outcome;
 use std::collections::HashMap;
 use std::sync::Arc;
+use tokio::time::timeout;
 
 /// Counts of the current assets and their findings.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -118,9 +119,11 @@ impl Estate {
 
     /// Examines new assets, or all assets after a new generation, so that queries need not wait.
     pub(crate) async fn count_findings(&self) -> Result<(), Fault> {
-        let Some(data) = self.matcher.dataset().await? else { return Ok(()) };
-        let keeper = Arc::clone(&self.indexer);
-        super::off_thread(move || keeper.update_scopes(&data)).await?;
+        if self.matcher.dataset().await?.is_none() {
+            return Ok(());
+        }
+
+        self.update_scopes().await?;
         self.update_findings().await
     }
 
@@ -130,10 +133,12 @@ impl Estate {
         account: Option<&AccountName>,
     ) -> Result<Option<FeedAge>, Fault> {
         let Some(data) = self.matcher.dataset().await? else { return Ok(None) };
-        // During a rebuild of the index, any feed may be needed.
-        let scopes = match self.indexer.is_rebuilding(account) {
-            true => Vec::new(),
-            false => self.needed_scopes(account, Arc::clone(&data)).await?,
+
+        // While the index is rebuilt or the scopes are found again, any feed may be needed.
+        let scopes = if self.indexer.is_rebuilding(account) {
+            Vec::new()
+        } else {
+            timeout(SCOPES_WAIT, self.needed_scopes(account)).await.unwrap_or(Ok(Vec::new()))?
         };
         Ok(age::oldest(&data, &scopes, self.indexer.shared.now()))
     }
@@ -142,12 +147,12 @@ impl Estate {
     pub(crate) async fn needed_scopes(
         &self,
         account: Option<&AccountName>,
-        data: Arc<Dataset>,
     ) -> Result<Vec<String>, Fault> {
         self.indexer.prepare_query(account).await?;
+        self.update_scopes().await?;
+
         let (keeper, account) = (Arc::clone(&self.indexer), account.cloned());
         let find = move || {
-            keeper.update_scopes(&data)?;
             let documents = match &account {
                 Some(account) => keeper.own(account),
                 None => keeper.inventory.read().numbers(),

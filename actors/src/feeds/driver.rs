@@ -3,7 +3,7 @@
 
 use crate::options::FeedOptions;
 use crate::runtime::fault::Fault;
-use crate::runtime::pinned;
+use crate::runtime::pinned::Priority;
 use crate::runtime::shared::Shared;
 use kedge_artifact::time::Timestamp;
 use kedge_feeds::{SOURCES, Source};
@@ -274,8 +274,8 @@ pub(crate) fn fetch_options(
     let mut options = kedge_fetch::Options::new(file.raw.clone(), output.to_owned(), now);
     options.mirror.clone_from(&file.mirror);
     options.bases.clone_from(&file.bases);
-    options.spawn_large_parser =
-        |work| kedge_task::on_blocking_thread(Box::new(|| pinned::in_background(work)));
+    options.spawn_parser =
+        |work| kedge_task::on_blocking_thread(Box::new(|| Priority::Background.run(work)));
 
     for config in driver_configs {
         let (name, settings) = (config.source.name.to_owned(), &config.settings);

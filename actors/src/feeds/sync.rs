@@ -170,8 +170,8 @@ impl Feeds {
             let mut missing = data.manifest().missing.iter();
             missing.any(|it| Source::named(&it.driver).is_some_and(Source::is_large))
         };
-        if let Some(data) = self.matcher.dataset().await?.filter(lacks_large_feed) {
-            let labels = estate.needed_scopes(None, data).await?;
+        if self.matcher.dataset().await?.as_ref().is_some_and(lacks_large_feed) {
+            let labels = estate.needed_scopes(None).await?;
             sync.prioritize(labels.iter().map(|label| Scope::of_label(label)).collect());
         }
         Ok(())

@@ -45,6 +45,16 @@ pub(crate) enum Priority {
     Background,
 }
 
+impl Priority {
+    /// Blocks until `work` has run with this priority.
+    pub(crate) fn run<R: Send>(self, work: impl FnOnce() -> R + Send) -> R {
+        match self {
+            Self::Normal => work(),
+            Self::Background => in_background(work),
+        }
+    }
+}
+
 /// Starts the futures in order, and returns their results as they finish. The threads pause while
 /// `buffered_max` results are unread, and stop when the stream is dropped. A panic is passed on
 /// after the last result.
@@ -61,10 +71,7 @@ pub(crate) fn run<R: Send + 'static>(
         let queue = Arc::clone(&queue);
         let sender = sender.clone();
         let work = move || run_queue(|| queue.lock().next(), &sender);
-        kedge_task::spawn_blocking(move || match priority {
-            Priority::Normal => work(),
-            Priority::Background => in_background(work),
-        })
+        kedge_task::spawn_blocking(move || priority.run(work))
     };
     let threads: Vec<_> = (0..thread_count).map(start).collect();
 
@@ -79,7 +86,7 @@ pub(crate) fn run<R: Send + 'static>(
 
 /// Runs `work` on a new thread with a low priority, and waits for it. A thread of the pool could not
 /// raise its priority again.
-pub(crate) fn in_background<R: Send>(work: impl FnOnce() -> R + Send) -> R {
+fn in_background<R: Send>(work: impl FnOnce() -> R + Send) -> R {
     let runtime = Handle::current();
     let work = Mutex::new(Some(work));
     let run = || {

@@ -64,8 +64,8 @@ pub struct Options {
     pub pause_ms: u64,
     /// The TUF root from which the `sigstore` feed is verified.
     pub tuf_anchor: &'static str,
-    /// Starts the parser of a large feed, which keeps a core busy for minutes.
-    pub spawn_large_parser: fn(kedge_task::Work) -> tokio::task::JoinHandle<kedge_task::Output>,
+    /// Starts the parser of a document, which can keep a core busy for minutes.
+    pub spawn_parser: fn(kedge_task::Work) -> tokio::task::JoinHandle<kedge_task::Output>,
 }
 
 /// The part of NVD that a sync fetches. A part only rates findings, and does not cover binaries.
@@ -125,7 +125,7 @@ impl Options {
             public_copy: PublicCopyUse::BeforePublisher,
             prefetched_changes: None,
             accepts_ubuntu_summary: false,
-            spawn_large_parser: kedge_task::on_blocking_thread,
+            spawn_parser: kedge_task::on_blocking_thread,
             optional_timeout: None,
             deferred: BTreeSet::new(),
             enabled: BTreeSet::new(),

@@ -126,9 +126,13 @@ impl Preparation {
         let names = self.changed_names().await;
         let is_complete = names.is_none();
 
+        // A first sync activates many generations, each of which changes all packages.
+        let priority = if is_complete { Priority::Background } else { Priority::Normal };
+
         let this = Arc::clone(self);
-        let (mut found, with_go) = off_thread(move || this.match_rows(names.as_deref())).await?;
-        let unreadable = self.add_go_matches(&mut found, &with_go).await;
+        let match_rows = move || priority.run(|| this.match_rows(names.as_deref()));
+        let (mut found, with_go) = off_thread(match_rows).await?;
+        let unreadable = self.add_go_matches(&mut found, &with_go, priority).await;
 
         let this = Arc::clone(self);
         let (found, rematched) = off_thread(move || {
@@ -139,7 +143,7 @@ impl Preparation {
 
         let assets = self.assets.iter().filter(|(number, _)| rematched.contains(*number));
         let mut results =
-            self.loader.match_each(assets.cloned().collect(), &self.inputs, &self.after);
+            self.loader.match_each(assets.cloned().collect(), &self.inputs, &self.after, priority);
 
         let mut batch = MatchBatch::default();
         while let Some((_, result)) = results.next().await {
@@ -189,6 +193,7 @@ impl Preparation {
         self: &Arc<Self>,
         found: &mut IndexMatches,
         assets: &Numbers,
+        priority: Priority,
     ) -> Numbers {
         let mut groups: BTreeMap<Option<u64>, (Arc<Asset>, Numbers)> = BTreeMap::new();
         for number in assets {
@@ -204,7 +209,7 @@ impl Preparation {
                 .boxed()
         };
         let groups = groups.into_values().map(match_group);
-        let results = pinned::run(groups, INDEXED_AT_A_TIME, INDEXED_AT_A_TIME, Priority::Normal);
+        let results = pinned::run(groups, INDEXED_AT_A_TIME, INDEXED_AT_A_TIME, priority);
         let mut results = pin!(results);
 
         let mut unreadable = Numbers::new();

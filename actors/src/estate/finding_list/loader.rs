@@ -48,6 +48,7 @@ impl Loader {
         assets: Vec<(u32, Arc<Asset>)>,
         inputs: &Arc<MatchInputs>,
         data: &Arc<Dataset>,
+        priority: Priority,
     ) -> BoxStream<'static, (u32, MatchBatch)> {
         let thread_count = INDEXED_AT_A_TIME.min(assets.len());
         let context = Arc::new((self.clone(), Arc::clone(inputs), Arc::clone(data)));
@@ -69,7 +70,7 @@ impl Loader {
         };
 
         let futures = assets.into_iter().map(match_asset);
-        pinned::run(futures, thread_count, INDEXED_AT_A_TIME, Priority::Normal).boxed()
+        pinned::run(futures, thread_count, INDEXED_AT_A_TIME, priority).boxed()
     }
 
     async fn match_asset(

@@ -10,6 +10,7 @@ use super::inputs::MatchInputs;
 use super::loader::Loader;
 use crate::estate::off_thread;
 use crate::limits::{MATCHING_TURN, SBOM_BATCHES_MAX, SLOW_ASSET_WAIT};
+use crate::runtime::pinned::Priority;
 use crate::runtime::task::AbortOnDrop;
 use futures::future::select_all;
 use futures::{FutureExt, Stream, StreamExt};
@@ -47,7 +48,7 @@ impl SbomBatches {
             return;
         }
 
-        let results = loader.match_each(assets.clone(), &cache.inputs, &data);
+        let results = loader.match_each(assets.clone(), &cache.inputs, &data, Priority::Normal);
         let job = Job { assets, inputs: Arc::clone(&cache.inputs), data };
         let lock = Arc::downgrade(OwnedMutexGuard::mutex(cache));
         cache.batches.spawn(job, results, lock);

@@ -16,7 +16,7 @@ use crate::estate::row::{Row, Surroundings};
 use crate::limits::TABLE_STORE_PAUSE_FACTOR;
 use crate::runtime::cache::Cache as DiskCache;
 use crate::runtime::fault::Fault;
-use crate::runtime::pinned;
+use crate::runtime::pinned::Priority;
 use kedge_artifact::digest::Digest;
 use kedge_assess::Suppression;
 use kedge_estate::Numbers;
@@ -131,7 +131,7 @@ pub(super) fn save_if_due(mut cache: OwnedMutexGuard<Cache>, loader: &Loader) {
     drop(cache);
 
     let disk = &loader.indexer.shared.cache;
-    let parts = pinned::in_background(|| write_parts(disk, &loader.account, &assets, rows));
+    let parts = Priority::Background.run(|| write_parts(disk, &loader.account, &assets, rows));
     let written = parts.and_then(|parts| {
         header.parts = parts;
         codec::encode(&header)

@@ -270,12 +270,8 @@ impl FeedSync {
                     Some(_) => None,
                     None => self.parser(source, &document).await,
                 };
-                let spawn = if source.is_large() {
-                    self.options.spawn_large_parser
-                } else {
-                    kedge_task::on_blocking_thread
-                };
-                let built = Blocking::start(move || job.run(), spawn).await.map_err(stopped)??;
+                let parsing = Blocking::start(move || job.run(), self.options.spawn_parser);
+                let built = parsing.await.map_err(stopped)??;
                 built.map(Some).map_err(|reason| format!("{location}: {reason}"))
             }
             Ok(None) if kept => Err(format!("{location}: document no longer exists")),

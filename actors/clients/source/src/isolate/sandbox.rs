@@ -21,10 +21,15 @@ const ADDRESS_SLACK_BYTES: u64 = 16 << 30;
 /// Enough for the socket, standard output and error, one pipe per layer in flight, and one file in
 /// `/proc`.
 const DESCRIPTORS_MAX: u64 = 64;
+/// Lets a node's requests come first, and its background work last.
+const LAYER_READER_NICE: i32 = 5;
 
 /// Enters the sandbox permanently. An unavailable feature is reported but is not fatal: a container
 /// may have disabled it, and then provides isolation itself.
 pub(super) fn enter(budget: &ChildBudget) -> Sandbox {
+    // A large image keeps several threads busy for minutes. They inherit this priority.
+    let _ = rustix::process::nice(LAYER_READER_NICE);
+
     enter_with(budget.memory_bytes.saturating_add(MEMORY_SLACK_BYTES), budget.cpu_seconds)
 }
 
