@@ -33,6 +33,7 @@ NAME = "kedge-benchmark"
 IMAGES = 10_000
 LIMIT_MIB = 2_048
 SAMPLE_INTERVAL_S = 0.05
+SYNC_WAIT_S = 3_600
 
 
 class ContainerNode(Node):
@@ -47,6 +48,10 @@ class ContainerNode(Node):
         container = ["--name", NAME, "--replace", "--network", "host", "--user", "0", "--volume", f"{work}:{work}"]
         resources = ["--memory", limit, "--memory-swap", limit, "--env", "KEDGE_ADMIN_PASSWORD", "--env", "KEDGE_FEEDS_MIRROR"]
         places = ["--data-dir", str(self.data), "--listen", self.listen, "--peer-listen", self.peer]
+
+        config = work / "kedge.toml"
+        config.write_text(f"[app]\nfeed_sync_wait_s = {SYNC_WAIT_S}\n")
+        places += ["--config", str(config)]
 
         with self.log.open("ab") as log:
             call = ["podman", "run", *container, *resources, self.options.container_image, *command, *places]
@@ -93,6 +98,9 @@ class ControlGroup:
 
 
 class LimitedRush(Rush):
+    # The policy fails images while a feed is missing, and for some findings of the full feeds.
+    expected_denial = "policy risk"
+
     def __init__(self, options: argparse.Namespace, figures: Figures) -> None:
         super().__init__(options.bin_dir / "kedge", options.work, options, figures)
         self.node = ContainerNode(options)

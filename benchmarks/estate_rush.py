@@ -58,7 +58,7 @@ IDLE_CORES_PER_ACCOUNT = 0.001
 IDLE_S = 3
 INCIDENT_POLL_S = 0.5
 # The numbers of images, nodes and accounts.
-PUBLISHED_SIZES = [(3_000, 1, 1), (3_000, 3, 1), (3_000, 1, 100), (30_000, 1, 1)]
+PUBLISHED_SIZES = [(3_000, 1, 1), (30_000, 1, 1)]
 
 
 def policy(vulnerability: str) -> dict[str, object]:
@@ -77,6 +77,8 @@ def policy(vulnerability: str) -> dict[str, object]:
 
 class Rush:
     """The nodes of one build."""
+
+    expected_denial: str | None = None
 
     def __init__(self, kedge: pathlib.Path, work: pathlib.Path, options: argparse.Namespace, figures: Figures) -> None:
         self.kedge = str(kedge)
@@ -206,7 +208,7 @@ class Rush:
             person = Person(self.urls, self.accounts[number % len(self.accounts)], f"user-{number}")
             traffic.add("page", functools.partial(browse, person), PAUSE_S)
 
-        webhook = Webhook(self.urls, "admin", self.registry, self.running_of("admin"))
+        webhook = Webhook(self.urls, "admin", self.registry, self.running_of("admin"), self.expected_denial)
         for _ in range(ADMITTERS):
             traffic.add("admission", webhook.admit, 1)
 

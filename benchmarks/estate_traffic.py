@@ -91,9 +91,12 @@ class Person:
 
 
 class Webhook:
-    """Admits the running images of an account."""
+    """Admits the running images of an account. A denial is a failure, unless its message has `expected_denial`."""
 
-    def __init__(self, urls: Sequence[str], account: str, registry: str, running: Sequence[int]) -> None:
+    def __init__(
+        self, urls: Sequence[str], account: str, registry: str, running: Sequence[int], expected_denial: str | None
+    ) -> None:
+        self.expected_denial = expected_denial
         self.urls = urls
         self.account = account
         self.reviews = [workloads.admission_review(registry, number) for number in running]
@@ -105,8 +108,12 @@ class Webhook:
         body = request(random.choice(self.urls), self.account, "POST", self.path, random.choice(self.reviews))
 
         response = json.loads(body)["response"]
-        if not response["allowed"]:
-            raise RequestError(f"denied: {response['status']['message'][-160:]}")
+        if response["allowed"]:
+            return
+
+        message = response["status"]["message"]
+        if self.expected_denial is None or self.expected_denial not in message:
+            raise RequestError(f"denied: {message[-160:]}")
 
 
 class Pipelines:

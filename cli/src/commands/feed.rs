@@ -63,7 +63,7 @@ pub(crate) struct SyncArgs {
     /// Has no effect, because this command always starts a sync
     #[arg(short = 'f', long, alias = "force_sync", hide = true)]
     force_sync: bool,
-    /// Maximum time to wait, such as 90s or 30m (default: no limit)
+    /// Maximum time to wait, such as 90s or 30m (default: the node's limit)
     #[arg(short = 't', long, value_name = "TIME", allow_negative_numbers = true, value_parser = text::timeout)]
     timeout: Option<Duration>,
 }
@@ -120,6 +120,11 @@ pub(crate) async fn run(session: &Session, command: FeedCommand) -> Result<Exit,
                     .code("timeout")
                     .hint("see 'kedgectl feed status'")
             })??;
+            if answer.is_unfinished() {
+                drop(stage);
+                let failure = Failure::new(Exit::TimedOut, answer.message).code("timeout");
+                return Err(failure.hint("see 'kedgectl feed status'"));
+            }
             if !answer.kedge_failed.is_empty() {
                 drop(stage);
                 return Err(Failure::error(answer.message).code("feed_sync_failed"));

@@ -13,6 +13,7 @@ use super::finding_list::{Asset, DatedImage};
 use super::{Estate, off_thread};
 use crate::checks::names::repository_part;
 use crate::runtime::fault::Fault;
+use crate::runtime::pinned::Priority;
 use crate::usage::{self, AssetsInUse};
 use evidence::Evidence;
 use kedge_artifact::digest::Digest;
@@ -90,7 +91,10 @@ impl Estate {
                 Protections::read(view, &account, &containers, &evidence.rows, in_use)?;
             Ok::<_, StateError>(statuses(&evidence, &settings, &protections, now))
         };
-        Ok(Some(off_thread(move || Ok(shared.handle.read(plan)?)).await?))
+
+        // A plan for a large account reads all its images for seconds.
+        let priority = if near.is_some() { Priority::Normal } else { Priority::Background };
+        Ok(Some(off_thread(move || Ok(priority.run(|| shared.handle.read(plan))?)).await?))
     }
 
     /// Returns the newest build that the image replaces in one of its lines.

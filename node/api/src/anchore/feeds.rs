@@ -122,6 +122,23 @@ pub struct SyncFeedsResponse {
     pub kedge_absent: Vec<String>,
 }
 
+/// Only the message shows an unfinished sync, also that of earlier releases.
+const STILL_RUNNING: &str = " is still running";
+
+impl SyncFeedsResponse {
+    /// Returns the response for a sync that has outlasted the node's wait.
+    #[must_use]
+    pub fn unfinished(job: impl std::fmt::Display) -> Self {
+        let message = format!("feed sync job {job}{STILL_RUNNING}");
+        Self { message, kedge_failed: Vec::new(), kedge_absent: Vec::new() }
+    }
+
+    #[must_use]
+    pub fn is_unfinished(&self) -> bool {
+        self.message.ends_with(STILL_RUNNING)
+    }
+}
+
 /// A driver that failed to download.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(ToSchema))]
@@ -177,4 +194,18 @@ pub struct FeedDataRecord {
     pub data_service_built_at: Option<Timestamp>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub enterprise_received_at: Option<Timestamp>,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_unfinished_sync_is_recognized_in_the_response_of_a_released_node() {
+        let released = r#"{"message": "feed sync job 7 is still running"}"#;
+        let response: SyncFeedsResponse = serde_json::from_str(released).unwrap();
+
+        assert!(response.is_unfinished());
+        assert_eq!(response, SyncFeedsResponse::unfinished(7));
+    }
 }

@@ -23,11 +23,14 @@ use kedge_state::{ledger, team, version};
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::time::Instant;
 
 /// Bytes that a sighting takes at most, and that a command may have. A log entry has up to 64 KiB.
 const SIGHTING_BYTES: usize = 25;
 const COMMAND_BYTES: usize = 48 * 1024;
+/// A command rewrites all first-seen times of each of its repositories, which takes about 1 ms.
+const COMMAND_REPOSITORIES: usize = SIGHTING_UPDATES_MAX / 10;
 
 #[derive(Default)]
 pub(super) struct State {
@@ -105,9 +108,16 @@ async fn record_sightings(cx: &Context, account: &AccountName) -> Result<(), App
         // Announce first: after a failure, a repeated message is better than a lost one.
         announce(cx, &reader, &changes).await?;
         reviews::request(cx, &reader, &changes).await?;
+
+        // Reads of all accounts wait while the store writes, so they get as much time between two commands.
+        let mut pause = Duration::ZERO;
         for updates in batches(changes.updates) {
-            cx.change(node(cx), first_seen::Change::Record { account: account.clone(), updates })
-                .await?;
+            tokio::time::sleep(pause).await;
+
+            let started = Instant::now();
+            let change = first_seen::Change::Record { account: account.clone(), updates };
+            cx.change(node(cx), change).await?;
+            pause = started.elapsed();
         }
         if !changes.has_more {
             return Ok(());
@@ -127,7 +137,7 @@ fn batches(updates: Vec<Update>) -> Vec<Vec<Update>> {
             let (repository, is_deleted) =
                 (update.repository.clone(), update.is_deleted && is_last);
             let size = repository.len() + (1 + put.len() + removed.len()) * SIGHTING_BYTES;
-            let is_full = |batch: &Vec<Update>| batch.len() == SIGHTING_UPDATES_MAX;
+            let is_full = |batch: &Vec<Update>| batch.len() == COMMAND_REPOSITORIES;
             if batches.last().is_none_or(is_full) || bytes + size > COMMAND_BYTES {
                 batches.push(Vec::new());
                 bytes = 0;
@@ -258,7 +268,7 @@ mod tests {
         let batches = batches(std::iter::once(large).chain(small).collect());
         for batch in &batches {
             let keys: usize = batch.iter().map(|update| update.removed.len()).sum();
-            assert!(batch.len() <= SIGHTING_UPDATES_MAX && keys * SIGHTING_BYTES <= COMMAND_BYTES);
+            assert!(batch.len() <= COMMAND_REPOSITORIES && keys * SIGHTING_BYTES <= COMMAND_BYTES);
         }
         let parts: Vec<Update> = batches.concat();
         assert_eq!(parts.len(), 5 + 2 * SIGHTING_UPDATES_MAX);

@@ -251,12 +251,7 @@ async fn sync_feeds(
         }
         let now = Instant::now();
         if now >= until {
-            let message = format!("feed sync job {} is still running", job.id);
-            return Ok(SyncFeedsResponse {
-                message,
-                kedge_failed: Vec::new(),
-                kedge_absent: Vec::new(),
-            });
+            return Ok(SyncFeedsResponse::unfinished(job.id));
         }
         // Events can be lost, so the job is also polled.
         let interval = JOB_POLL_INTERVAL.min(until - now);

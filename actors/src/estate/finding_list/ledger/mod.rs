@@ -8,6 +8,7 @@ mod holdings;
 use super::filter::AssetFilter;
 use crate::estate::{Estate, off_thread};
 use crate::runtime::fault::Fault;
+use crate::runtime::pinned::Priority;
 use holdings::Holdings;
 use kedge_artifact::time::{DAY_MS, Timestamp};
 use kedge_model::ledger::{Baseline, Change, LEVEL, Movement, OTHER_TEAMS};
@@ -136,15 +137,17 @@ impl Estate {
             let findings = count::Findings::copy(&cache);
             drop(cache);
 
-            let mut holdings = count::holdings(&findings, &current, &earlier, &marks);
-            let fate = count::fates(&findings.table, &current);
-            drop(findings);
+            Priority::Background.run(move || {
+                let mut holdings = count::holdings(&findings, &current, &earlier, &marks);
+                let fate = count::fates(&findings.table, &current);
+                drop(findings);
 
-            if keeps_waiting {
-                holdings.keep_waiting(&earlier);
-            }
-            let teams = holdings.since(&earlier, &fate);
-            Ok(Some((holdings, teams)))
+                if keeps_waiting {
+                    holdings.keep_waiting(&earlier);
+                }
+                let teams = holdings.since(&earlier, &fate);
+                Ok(Some((holdings, teams)))
+            })
         })
         .await
     }
