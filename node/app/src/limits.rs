@@ -294,10 +294,6 @@ pub use kedge_actors::limits::INVENTORY_CURRENT_MS;
 pub const REPORTS_READ_MAX: usize = 2;
 /// How long counts of running containers are cached. Every image list needs them.
 pub const RUNNING_COUNTS_TTL: Duration = Duration::from_secs(5);
-/// Without a new report, the counts of a large inventory last for this multiple of their computing time, up to
-/// the next limit.
-pub const RUNNING_COUNTS_TTL_FACTOR: u32 = 50;
-pub const RUNNING_COUNTS_TTL_MAX: Duration = Duration::from_secs(30);
 /// Up to this many running containers, the counts are recomputed after every change of a report or an image.
 pub const RUNNING_COUNTS_EXACT_MAX: usize = 1_000;
 /// Accounts whose running containers, unfinished jobs and approximate results are cached.

@@ -25,7 +25,7 @@ pub(crate) enum Freshness {
 pub(crate) struct Computed<V> {
     pub(crate) value: V,
     finished_at: Instant,
-    pub(crate) cost: Duration,
+    cost: Duration,
 }
 
 impl<V> Computed<V> {

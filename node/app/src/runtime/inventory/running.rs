@@ -5,10 +5,7 @@ use super::clusters::idle_namespaces;
 use crate::Context;
 use crate::error::AppError;
 use crate::identity::Identity;
-use crate::limits::{
-    INVENTORY_CURRENT_MS, RUNNING_COUNTS_EXACT_MAX, RUNNING_COUNTS_TTL, RUNNING_COUNTS_TTL_FACTOR,
-    RUNNING_COUNTS_TTL_MAX,
-};
+use crate::limits::{INVENTORY_CURRENT_MS, RUNNING_COUNTS_EXACT_MAX, RUNNING_COUNTS_TTL};
 use crate::reuse::{Computed, Freshness};
 use crate::runtime::inventory;
 use kedge_actors::estate::finding_list::{Namespace, Namespaces};
@@ -188,26 +185,17 @@ impl Inputs {
         Self { revisions: keyspaces.map(|it| cx.handle().revision(it)), now: cx.now() }
     }
 
-    /// Only a large inventory is too slow to recompute after each change. It follows a report sooner than
-    /// an image, because images can arrive every second.
+    /// Only a large inventory is too slow to recompute after each change.
     fn freshness(&self, last: &Computed<CachedPlacement>) -> Freshness {
         let CachedPlacement { inputs, container_count, .. } = &last.value;
         let is_unchanged = inputs.revisions == self.revisions && !self.revisions.contains(&None);
         let is_large = *container_count > RUNNING_COUNTS_EXACT_MAX;
 
-        let has_same_reports = self.revisions[0].is_some_and(|it| inputs.revisions[0] == Some(it));
-        let lifetime = if is_large && has_same_reports {
-            (last.cost * RUNNING_COUNTS_TTL_FACTOR)
-                .clamp(RUNNING_COUNTS_TTL, RUNNING_COUNTS_TTL_MAX)
-        } else {
-            RUNNING_COUNTS_TTL
-        };
-
         // Reports expire by the clock, which can jump.
         let age = last.age().max(Duration::from_millis(self.now.0.abs_diff(inputs.now.0)));
-        if age >= lifetime || !(is_unchanged || is_large) {
+        if age >= RUNNING_COUNTS_TTL || !(is_unchanged || is_large) {
             Freshness::Expired
-        } else if is_large && age >= lifetime / 2 {
+        } else if is_large && age >= RUNNING_COUNTS_TTL / 2 {
             Freshness::Due
         } else {
             Freshness::Current
