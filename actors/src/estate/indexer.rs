@@ -23,7 +23,7 @@ use kedge_model::tokens::AccountName;
 use kedge_state::row::StateError;
 use kedge_state::{image, policy, signature};
 use kedge_storage::kv::View;
-use parking_lot::{Mutex, RwLock};
+use parking_lot::{Mutex, MutexGuard, RwLock, RwLockReadGuard};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use tokio::sync::broadcast::Receiver;
@@ -36,7 +36,10 @@ pub(super) struct Indexer {
     results: Arc<Results>,
     pub(super) index: Index,
     pub(super) inventory: RwLock<Inventory>,
+    /// Never held while the state is read, because all accounts share it.
     pending: Mutex<PendingChanges>,
+    /// Shared while changes are applied, and exclusive while all images are read.
+    refreshing: RwLock<()>,
     pub(super) scopes: RwLock<Scopes>,
     pub(super) updating_scopes: Arc<tokio::sync::Mutex<()>>,
 }
@@ -44,26 +47,41 @@ pub(super) struct Indexer {
 /// Changes that are not yet applied to the inventory.
 struct PendingChanges {
     events: Receiver<Event>,
-    changed: BTreeSet<(AccountName, Digest)>,
+    accounts: BTreeMap<AccountName, AccountChanges>,
     /// Set at startup and when events were lost. All images must then be reread.
     is_all: bool,
     /// Images whose SBOM could not be read, with the time of the attempt.
     unreadable: BTreeMap<(AccountName, Digest), Instant>,
-    /// The revision of the signers that each account's attached documents were read with.
-    signers: BTreeMap<AccountName, Digest>,
     /// When all images were last read.
     last_full_read: Instant,
     /// When the index was last written to disk.
     written: Instant,
 }
 
+#[derive(Default)]
+struct AccountChanges {
+    images: BTreeSet<Digest>,
+    /// Held while the account's changes are applied. Contains the revision of the signers that its
+    /// attached documents were read with.
+    turn: Arc<Mutex<Option<Digest>>>,
+}
+
 impl PendingChanges {
+    fn of(&mut self, account: &AccountName) -> &mut AccountChanges {
+        self.accounts.entry(account.clone()).or_default()
+    }
+
+    /// A periodic full read catches changes that events missed.
+    fn needs_full_read(&self) -> bool {
+        self.is_all || self.last_full_read.elapsed() > INVENTORY_INTERVAL
+    }
+
     /// Drains pending events without waiting.
     fn take(&mut self) {
         loop {
             match self.events.try_recv() {
                 Ok(Event::ImageChanged { account, digest }) => {
-                    self.changed.insert((account, digest));
+                    self.of(&account).images.insert(digest);
                 }
                 Ok(
                     Event::JobReady(_)
@@ -79,31 +97,39 @@ impl PendingChanges {
     }
 }
 
+/// Schedules a full read after an error or a panic, so that no dequeued change is lost.
+struct DequeuedChanges<'a>(&'a Mutex<PendingChanges>);
+
+impl DequeuedChanges<'_> {
+    const fn confirm(self) {
+        std::mem::forget(self);
+    }
+}
+
+impl Drop for DequeuedChanges<'_> {
+    fn drop(&mut self) {
+        self.0.lock().is_all = true;
+    }
+}
+
 /// Drains events as they arrive, because the channel holds only about a thousand and queries are
 /// rare.
 pub(super) async fn listen(indexer: &Indexer) {
     let mut alarm = indexer.shared.handle.events();
     while !matches!(alarm.recv().await, Err(RecvError::Closed)) {
-        // If the lock is held, its holder drains the events.
-        if let Some(mut pending) = indexer.pending.try_lock() {
-            pending.take();
-        }
+        indexer.pending.lock().take();
     }
 }
 
 impl Indexer {
     pub(super) fn new(shared: Arc<Shared>, results: Arc<Results>, index: Index) -> Self {
-        let events = shared.handle.events();
-        let (changed, unreadable, signers) = Default::default();
-        let (last_full_read, written) = (Instant::now(), Instant::now());
         let pending = PendingChanges {
-            events,
-            changed,
+            events: shared.handle.events(),
+            accounts: BTreeMap::new(),
             is_all: true,
-            unreadable,
-            signers,
-            last_full_read,
-            written,
+            unreadable: BTreeMap::new(),
+            last_full_read: Instant::now(),
+            written: Instant::now(),
         };
         let (inventory, scopes, updating_scopes) = Default::default();
         Self {
@@ -112,42 +138,82 @@ impl Indexer {
             index,
             inventory,
             pending: Mutex::new(pending),
+            refreshing: RwLock::default(),
             scopes,
             updating_scopes,
         }
     }
 
-    /// Applies state changes to the inventory. Blocks; the first call reads all images, which takes
-    /// about a second per 100,000.
-    pub(super) fn refresh(&self) -> Result<(), StateError> {
-        let mut pending = self.pending.lock();
-        pending.take();
-        pending.changed.extend(self.shared.running.take_changed());
+    /// Applies the state changes of one account, or of all accounts, to the inventory. Blocks; the first
+    /// call reads all images, which takes about a second per 100,000.
+    pub(super) fn refresh(&self, account: Option<&AccountName>) -> Result<(), StateError> {
+        let mut refreshing = self.refreshing.read();
+        if self.collect_changes().needs_full_read() {
+            RwLockReadGuard::unlocked(&mut refreshing, || self.refresh_all())?;
+        }
 
-        // A change of the signers has no event.
-        for (account, images) in self.inventory.read().documented() {
-            let revision = self.shared.handle.read(|view| signature::revision(view, account))?;
-            if pending.signers.insert(account.clone(), revision) != Some(revision) {
-                pending.changed.extend(images.iter().map(|digest| (account.clone(), *digest)));
-            }
-        }
-        // A periodic full read catches changes that events missed.
-        if pending.is_all || pending.last_full_read.elapsed() > INVENTORY_INTERVAL {
-            let all = self.read_all()?;
-            *self.inventory.write() = all;
-            pending.is_all = false;
-            pending.last_full_read = Instant::now();
-            pending.changed.clear();
-            return Ok(());
-        }
-        while let Some((account, digest)) = pending.changed.pop_first() {
-            let settled = self.refresh_family(&account, digest);
-            // On failure, schedule a full read so that the dequeued change is not lost.
-            settled.inspect_err(|_| pending.is_all = true)?;
-        }
+        let accounts = account.map_or_else(|| self.accounts_to_refresh(), |it| [it.clone()].into());
+        accounts.iter().try_for_each(|account| self.refresh_account(account))?;
+
         if self.inventory.read().is_stale(&self.index) {
             self.inventory.write().renumber(&self.index);
         }
+        Ok(())
+    }
+
+    fn collect_changes(&self) -> MutexGuard<'_, PendingChanges> {
+        let mut pending = self.pending.lock();
+        pending.take();
+
+        for (account, digest) in self.shared.running.take_changed() {
+            pending.of(&account).images.insert(digest);
+        }
+        pending
+    }
+
+    fn accounts_to_refresh(&self) -> BTreeSet<AccountName> {
+        let mut accounts: BTreeSet<_> = self.inventory.read().documented().cloned().collect();
+        accounts.extend(self.pending.lock().accounts.keys().cloned());
+        accounts
+    }
+
+    /// Reads all images, unless another caller has just done so.
+    fn refresh_all(&self) -> Result<(), StateError> {
+        let _refreshing = self.refreshing.write();
+
+        let mut pending = self.pending.lock();
+        if !pending.needs_full_read() {
+            return Ok(());
+        }
+        pending.is_all = false;
+        pending.last_full_read = Instant::now();
+        pending.accounts.values_mut().for_each(|changes| changes.images.clear());
+        drop(pending);
+
+        let dequeued = DequeuedChanges(&self.pending);
+        let all = self.read_all()?;
+        *self.inventory.write() = all;
+        dequeued.confirm();
+        Ok(())
+    }
+
+    fn refresh_account(&self, account: &AccountName) -> Result<(), StateError> {
+        let turn = Arc::clone(&self.pending.lock().of(account).turn);
+        let mut signers = turn.lock();
+        let dequeued = DequeuedChanges(&self.pending);
+        let mut changed = std::mem::take(&mut self.pending.lock().of(account).images);
+
+        // A change of the signers has no event.
+        if self.inventory.read().of(account).is_some_and(|images| !images.documented.is_empty()) {
+            let revision = self.shared.handle.read(|view| signature::revision(view, account))?;
+            if signers.replace(revision) != Some(revision) {
+                changed
+                    .extend(self.inventory.read().of(account).iter().flat_map(|it| &it.documented));
+            }
+        }
+
+        changed.into_iter().try_for_each(|digest| self.refresh_family(account, digest))?;
+        dequeued.confirm();
         Ok(())
     }
 
@@ -215,9 +281,8 @@ impl Indexer {
             }
         };
         self.inventory.write().set_policy(account, active);
-        let images = images.into_iter().map(|digest| (account.clone(), digest));
-        self.pending.lock().changed.extend(images);
-        self.refresh()
+        self.pending.lock().of(account).images.extend(images);
+        self.refresh(Some(account))
     }
 
     /// Returns the index coverage for an account.
@@ -253,7 +318,8 @@ impl Indexer {
         let mut count = 0;
         loop {
             let (indexer, own) = (Arc::clone(self), account.cloned());
-            let look = move || Ok(indexer.refresh().map(|()| indexer.waiting(own.as_ref())));
+            let look =
+                move || Ok(indexer.refresh(own.as_ref()).map(|()| indexer.waiting(own.as_ref())));
             let waiting = blocking(look).await??;
             if waiting.is_empty() || Instant::now() >= until {
                 return Ok(count);
@@ -286,7 +352,7 @@ impl Indexer {
         let image = self.shared.handle.read(|v| image::brief(v, &account, &digest))?;
         let Some(image) = image.filter(|image| image.result.is_some()) else {
             // The image has just changed.
-            self.pending.lock().changed.insert((account, digest));
+            self.pending.lock().of(&account).images.insert(digest);
             return Ok(false);
         };
         let attached = AttachedDocuments::of(&self.shared, &image)?;

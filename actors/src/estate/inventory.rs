@@ -68,10 +68,10 @@ impl Inventory {
         self.accounts.get(account)
     }
 
-    /// Returns the images with attached documents, for each account that has any.
-    pub(super) fn documented(&self) -> impl Iterator<Item = (&AccountName, &BTreeSet<Digest>)> {
-        let all = self.accounts.iter().map(|(account, images)| (account, &images.documented));
-        all.filter(|(_, images)| !images.is_empty())
+    /// Returns the accounts that have images with attached documents.
+    pub(super) fn documented(&self) -> impl Iterator<Item = &AccountName> {
+        let documented = self.accounts.iter().filter(|(_, images)| !images.documented.is_empty());
+        documented.map(|(account, _)| account)
     }
 
     /// Inserts or updates an image.
@@ -116,9 +116,12 @@ impl Inventory {
         if let Some(images) = self.accounts.get_mut(account) {
             images.remove(digest);
             images.lists.remove(digest);
-            images.assets.remove(digest);
             images.documented.remove(digest);
-            images.changes.push(*digest);
+
+            // Events also name sources, and the findings table would delete one that the log has.
+            if images.assets.remove(digest).is_some() {
+                images.changes.push(*digest);
+            }
         }
     }
 

@@ -39,6 +39,11 @@ impl Scopes {
         needed.map(|(scope, _)| scope.clone()).collect()
     }
 
+    /// Returns true if all the documents were examined with the feeds of this generation.
+    pub(super) fn covers(&self, documents: &Numbers, data: &Dataset) -> bool {
+        self.coverage_key == coverage_key(data) && documents.is_subset(&self.examined)
+    }
+
     fn add(&mut self, scopes: &[String], numbers: &Numbers) {
         for scope in scopes {
             *self.documents.entry(scope.clone()).or_default() |= numbers;

@@ -149,17 +149,19 @@ impl Estate {
         account: Option<&AccountName>,
     ) -> Result<Vec<String>, Fault> {
         self.indexer.prepare_query(account).await?;
-        self.update_scopes().await?;
+        let Some(data) = self.matcher.dataset().await? else { return Ok(Vec::new()) };
 
-        let (keeper, account) = (Arc::clone(&self.indexer), account.cloned());
-        let find = move || {
-            let documents = match &account {
-                Some(account) => keeper.own(account),
-                None => keeper.inventory.read().numbers(),
-            };
-            Ok(keeper.scopes.read().of(&documents))
+        let indexer = &self.indexer;
+        let documents = match account {
+            Some(account) => indexer.own(account),
+            None => indexer.inventory.read().numbers(),
         };
-        super::off_thread(find).await
+
+        // Every page shows the age of the feeds, and must not wait for the new images of other accounts.
+        if !indexer.scopes.read().covers(&documents, &data) {
+            self.update_scopes().await?;
+        }
+        Ok(indexer.scopes.read().of(&documents))
     }
 
     /// Counts the selected assets and their findings.

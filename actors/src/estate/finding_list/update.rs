@@ -376,7 +376,7 @@ async fn apply_changes(
     let filter = filter.clone();
     off_thread(move || {
         let Loader { indexer, account, .. } = &loader;
-        indexer.refresh()?;
+        indexer.refresh(Some(account))?;
         cache.update(indexer, account, vex)?;
         cache.derive(indexer, account, decisions, &filter)?;
 
