@@ -23,6 +23,12 @@ pub const WRITE_BEHIND_KEYS_MAX: usize = 4_096;
 /// Size of the in-memory cache of frequently read rows.
 pub const KNOWN_ROWS_BYTES_MAX: usize = 8 * 1024 * 1024;
 
+/// Size of the cache of frequently read ranges. Each flush examines all of them.
+pub const KNOWN_RANGES_BYTES_MAX: usize = 1024 * 1024;
+
+/// Size of the largest range in that cache. Larger ones are usually pages of a scan, and read once.
+pub const KNOWN_RANGE_BYTES_MAX: u64 = 32 * 1024;
+
 /// Memory overhead of a buffered write, excluding its key and value.
 pub const WRITE_BEHIND_ENTRY_BYTES: usize = 96;
 

@@ -241,6 +241,9 @@ impl Kv for SledKv {
         let mut bytes = 0;
         let writes_count = batch.len();
         for (key, value) in batch.into_writes() {
+            // A batch blocks all readers, so load its pages from the disk before it starts.
+            self.look(&key, 1)?;
+
             let Some(value) = value else {
                 writes.remove(key);
                 continue;

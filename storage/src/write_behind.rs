@@ -8,6 +8,9 @@
 //! The guarantees are the same as the engine's own: the engine never holds a partial batch, and
 //! nothing is durable before [`Kv::durable_point`]. The `known` module caches reads from the
 //! engine.
+//!
+//! A reader unlocks the buffer while it waits for the engine. Otherwise, it would block the next
+//! write, and that write would block all other readers.
 
 mod known;
 
@@ -19,7 +22,7 @@ use std::time::{Duration, Instant};
 
 use crate::kv::{Batch, Key, Kv, KvError, KvStats, Page, Value, View, bounds, prefix_end};
 use crate::limits::{WRITE_BEHIND_BYTES_MAX, WRITE_BEHIND_ENTRY_BYTES, WRITE_BEHIND_KEYS_MAX};
-use known::ReadCache;
+use known::{RangeQuery, ReadCache};
 
 /// How long a write stays only in memory. The longer the delay, the more writes are overwritten
 /// before they reach the engine.
@@ -36,9 +39,6 @@ pub struct WriteBehind {
 struct Shared {
     base: Arc<dyn Kv>,
     pending: RwLock<PendingWrites>,
-    /// Cache of `base` for keys in neither map of `pending`. Accessed only while holding the
-    /// `pending` lock, so that no write comes between reading `base` and caching the result.
-    known: Mutex<ReadCache>,
     progress: Mutex<Progress>,
     /// Signals work for the thread.
     wake: Condvar,
@@ -52,6 +52,8 @@ struct PendingWrites {
     newest: Writes,
     /// Being flushed to the engine.
     leaving: Arc<Writes>,
+    /// Cache of the engine. It is valid only for the keys in neither map.
+    known: ReadCache,
 }
 
 #[derive(Default)]
@@ -89,7 +91,6 @@ impl WriteBehind {
         let shared = Arc::new(Shared {
             base,
             pending: RwLock::default(),
-            known: Mutex::default(),
             progress: Mutex::default(),
             wake: Condvar::new(),
             done: Condvar::new(),
@@ -120,31 +121,32 @@ impl Shared {
         self.progress.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn known(&self) -> MutexGuard<'_, ReadCache> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+    /// Reads the engine without the lock, and returns the lock again. The result is current for all
+    /// keys in neither map.
+    fn read_engine<'a, T>(
+        &'a self,
+        pending: RwLockReadGuard<'a, PendingWrites>,
+        read: impl Fn(&dyn View) -> Result<T, KvError>,
+    ) -> Result<(T, RwLockReadGuard<'a, PendingWrites>), KvError> {
+        let epoch = pending.known.epoch;
+        drop(pending);
+        let result = read(&*self.base)?;
+
+        // A flushed write leaves its map after it is in the engine, and never while the lock is held.
+        let pending = self.read();
+        let result = if pending.known.epoch == epoch { result } else { read(&*self.base)? };
+        Ok((result, pending))
     }
 
-    /// Reads a key that is in neither map of `pending`. The caller holds the `pending` lock.
-    fn stored(&self, key: &[u8], leaving: &Writes) -> Result<Option<Value>, KvError> {
-        let Some(&keyspace) = key.first() else { return Ok(None) };
-        let mut known = self.known();
-        if let Some(value) = known.value(key) {
-            return Ok(Some(value));
+    /// Returns true if a key sorts after all keys of its keyspace in the engine.
+    fn is_beyond(&self, pending: &PendingWrites, key: &[u8]) -> Result<bool, KvError> {
+        let Some(&keyspace) = key.first() else { return Ok(true) };
+        if let Some(is_beyond) = pending.known.is_beyond(key) {
+            return Ok(is_beyond);
         }
-        let is_beyond = known.is_beyond(key);
-        drop(known);
-        if is_beyond == Some(true) {
-            return Ok(None);
-        }
-        if is_beyond.is_none() {
-            let last = self.last(keyspace, leaving)?;
-            self.known().set_end(keyspace, last);
-        }
-        let value = self.base.get(key)?;
-        if let Some(value) = &value {
-            self.known().learn(key.to_vec(), value.clone());
-        }
-        Ok(value)
+
+        pending.known.set_end(keyspace, self.last(keyspace, &pending.leaving)?);
+        Ok(false)
     }
 
     /// Returns the engine's last key in a keyspace, including the writes being flushed.
@@ -175,10 +177,7 @@ impl Shared {
         let result = self.base.apply(batch);
         if result.is_ok() {
             let mut pending = self.pending.write().unwrap_or_else(PoisonError::into_inner);
-            let mut known = self.known();
-            for (key, value) in writes.iter() {
-                known.written(key, value.as_ref());
-            }
+            pending.known.written(&writes);
             // `writes` still references the map, so the map is freed after the lock is released.
             pending.leaving = Arc::default();
         }
@@ -217,8 +216,9 @@ impl Shared {
         }
         // Same lock order as in `apply`.
         let mut pending = self.pending.write().unwrap_or_else(PoisonError::into_inner);
-        pending.leaving = Arc::new(std::mem::take(&mut pending.newest));
-        self.known().extend(pending.leaving.keys());
+        let PendingWrites { newest, leaving, known } = &mut *pending;
+        *leaving = Arc::new(std::mem::take(newest));
+        known.extend(leaving.keys());
         (progress.keys, progress.bytes) = (0, 0);
         (progress.since, progress.is_urgent) = (None, false);
         Some((progress.taken, Arc::clone(&pending.leaving)))
@@ -243,12 +243,17 @@ impl Shared {
 impl View for WriteBehind {
     fn get(&self, key: &[u8]) -> Result<Option<Value>, KvError> {
         let pending = self.shared.read();
-        match pending.newest.get(key).or_else(|| pending.leaving.get(key)) {
-            Some(written) => Ok(written.clone()),
-            // A flushed write leaves the map only after it is in the engine, and not while this
-            // lock is held.
-            None => self.shared.stored(key, &pending.leaving),
+        let written = pending.newest.get(key).or_else(|| pending.leaving.get(key));
+        if let Some(value) = written.cloned().or_else(|| pending.known.rows.get(key)) {
+            return Ok(value);
         }
+        if self.shared.is_beyond(&pending, key)? {
+            return Ok(None);
+        }
+
+        let (value, pending) = self.shared.read_engine(pending, |engine| engine.get(key))?;
+        pending.known.rows.insert(key.to_vec(), value.clone());
+        Ok(value)
     }
 
     fn range(
@@ -259,21 +264,26 @@ impl View for WriteBehind {
         limit: usize,
     ) -> Result<Page, KvError> {
         let Some(bounds) = bounds(start, end) else { return Ok(Vec::new()) };
+        let query =
+            RangeQuery { start: start.to_vec(), end: end.map(<[u8]>::to_vec), reverse, limit };
+
         let pending = self.shared.read();
-        if pending.newest.is_empty() && pending.leaving.is_empty() {
-            return self.shared.base.range(start, end, reverse, limit);
+        let (page, pending) = match pending.known.page(&query) {
+            Some(page) => (page, pending),
+            None => {
+                let (page, pending) =
+                    self.shared.read_engine(pending, |engine| query.run(engine))?;
+                pending.known.learn_page(&query, &page);
+                (page, pending)
+            }
+        };
+        if !query.is_changed_by(&pending.newest) && !query.is_changed_by(&pending.leaving) {
+            return Ok(page);
         }
+
         let newest = pending.newest.range::<[u8], _>(bounds);
         let leaving = pending.leaving.range::<[u8], _>(bounds);
-        let stored = EngineCursor {
-            base: &*self.shared.base,
-            start: start.to_vec(),
-            end: end.map(<[u8]>::to_vec),
-            reverse,
-            limit,
-            page: Vec::new().into_iter().peekable(),
-            is_last: false,
-        };
+        let stored = EngineCursor::new(&*self.shared.base, query, page);
         if reverse {
             merge(newest.rev(), leaving.rev(), stored, |a, b| a > b)
         } else {
@@ -322,8 +332,8 @@ impl Kv for WriteBehind {
 
     fn load(&self, batch: Batch) -> Result<(), KvError> {
         self.shared.flush()?;
-        let _pending = self.shared.pending.write().unwrap_or_else(PoisonError::into_inner);
-        self.shared.known().clear();
+        let mut pending = self.shared.pending.write().unwrap_or_else(PoisonError::into_inner);
+        pending.known.clear();
         self.shared.base.load(batch)
     }
 
@@ -334,8 +344,8 @@ impl Kv for WriteBehind {
 
     fn clear(&self) -> Result<(), KvError> {
         self.shared.flush()?;
-        let _pending = self.shared.pending.write().unwrap_or_else(PoisonError::into_inner);
-        self.shared.known().clear();
+        let mut pending = self.shared.pending.write().unwrap_or_else(PoisonError::into_inner);
+        pending.known.clear();
         self.shared.base.clear()
     }
 
@@ -354,29 +364,29 @@ impl std::fmt::Debug for WriteBehind {
 /// The engine's keys in order, fetched a page at a time.
 struct EngineCursor<'a> {
     base: &'a dyn Kv,
-    start: Key,
-    end: Option<Key>,
-    reverse: bool,
-    limit: usize,
+    /// The query for the next page.
+    next: RangeQuery,
     page: Peekable<std::vec::IntoIter<(Key, Value)>>,
     is_last: bool,
 }
 
-impl EngineCursor<'_> {
+impl<'a> EngineCursor<'a> {
+    /// `page` is the result of `query`.
+    fn new(base: &'a dyn Kv, query: RangeQuery, page: Page) -> Self {
+        let is_last = page.len() < query.limit;
+        let next = match page.last() {
+            Some((last, _)) if query.reverse => RangeQuery { end: Some(last.clone()), ..query },
+            // The smallest key after `last`.
+            Some((last, _)) => RangeQuery { start: [last.as_slice(), &[0]].concat(), ..query },
+            None => query,
+        };
+
+        Self { base, next, page: page.into_iter().peekable(), is_last }
+    }
+
     fn peek(&mut self) -> Result<Option<&Key>, KvError> {
         if self.page.peek().is_none() && !self.is_last {
-            let page =
-                self.base.range(&self.start, self.end.as_deref(), self.reverse, self.limit)?;
-            self.is_last = page.len() < self.limit;
-            if let Some((last, _)) = page.last() {
-                if self.reverse {
-                    self.end = Some(last.clone());
-                } else {
-                    // The smallest key after `last`.
-                    self.start = [last.as_slice(), &[0]].concat();
-                }
-            }
-            self.page = page.into_iter().peekable();
+            *self = Self::new(self.base, self.next.clone(), self.next.run(self.base)?);
         }
         Ok(self.page.peek().map(|(key, _)| key))
     }
@@ -393,7 +403,7 @@ where
     I: Iterator<Item = <btree_map::Range<'a, Key, Option<Value>> as Iterator>::Item>,
 {
     let (mut newest, mut leaving) = (newest.peekable(), leaving.peekable());
-    let limit = stored.limit;
+    let limit = stored.next.limit;
     let mut page = Vec::new();
     while page.len() < limit {
         let heads = [newest.peek().map(|(key, _)| *key), leaving.peek().map(|(key, _)| *key)];

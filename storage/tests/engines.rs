@@ -369,3 +369,138 @@ fn buffered_writes_are_flushed_on_drop() {
     drop(behind);
     assert_eq!(engine.stats().unwrap().keys_count, 1_000);
 }
+
+/// Like sled, blocks its readers during a batch. The test decides for how long.
+#[derive(Default)]
+struct Blocking {
+    rows: MemoryKv,
+    batch: std::sync::RwLock<()>,
+    on_read: std::sync::Mutex<Option<std::sync::mpsc::Sender<()>>>,
+}
+
+impl Blocking {
+    /// Holds back a result that was already read, so that it can become outdated.
+    fn delay<T>(&self, result: T) -> T {
+        let listener = self.on_read.lock().unwrap().take();
+        if let Some(listener) = listener {
+            listener.send(()).unwrap();
+            drop(self.batch.read());
+        }
+        result
+    }
+
+    /// Runs `meanwhile` while the first read that reaches the engine is blocked.
+    fn during(&self, read: impl FnOnce() + Send, meanwhile: impl FnOnce()) {
+        let (listener, has_started) = std::sync::mpsc::channel();
+        *self.on_read.lock().unwrap() = Some(listener);
+
+        std::thread::scope(|scope| {
+            let _batch = self.batch.write();
+            scope.spawn(read);
+            has_started.recv().unwrap();
+            meanwhile();
+        });
+    }
+}
+
+impl View for Blocking {
+    fn get(&self, key: &[u8]) -> Result<Option<Value>, KvError> {
+        self.delay(self.rows.get(key))
+    }
+
+    fn range(
+        &self,
+        start: &[u8],
+        end: Option<&[u8]>,
+        reverse: bool,
+        limit: usize,
+    ) -> Result<Page, KvError> {
+        self.delay(self.rows.range(start, end, reverse, limit))
+    }
+}
+
+impl Kv for Blocking {
+    fn apply(&self, batch: Batch) -> Result<(), KvError> {
+        self.rows.apply(batch)
+    }
+
+    fn durable_point(&self) -> Result<(), KvError> {
+        self.rows.durable_point()
+    }
+
+    fn clear(&self) -> Result<(), KvError> {
+        self.rows.clear()
+    }
+
+    fn stats(&self) -> Result<kedge_storage::kv::KvStats, KvError> {
+        self.rows.stats()
+    }
+}
+
+#[test]
+fn a_blocked_reader_neither_blocks_a_write_nor_caches_an_outdated_result() {
+    let engine = Arc::new(Blocking::default());
+    let behind = WriteBehind::new(Arc::clone(&engine) as Arc<dyn Kv>).unwrap();
+    let write = |key: &[u8]| {
+        fill(&behind, &[key]);
+        behind.durable_point().unwrap();
+    };
+    write(b"a9");
+    behind.get(b"a9").unwrap();
+
+    engine.during(|| drop(behind.get(b"a1")), || write(b"a1"));
+    assert!(behind.get(b"a1").unwrap().is_some());
+
+    engine.during(|| drop(behind.prefix(b"a", 9)), || write(b"a2"));
+    assert_eq!(behind.prefix(b"a", 9).unwrap().len(), 3);
+}
+
+#[test]
+fn a_repeated_read_does_not_reach_the_engine() {
+    let engine = Arc::new(MemoryKv::new());
+    fill(&*engine, &[b"a9"]);
+    let behind = WriteBehind::new(Arc::clone(&engine) as Arc<dyn Kv>).unwrap();
+    let read = || (behind.get(b"a1"), behind.prefix(b"a", 9));
+    let first = read();
+
+    // This write bypasses the buffer, so only a read of the engine would see it.
+    fill(&*engine, &[b"a1"]);
+    fill(&behind, &[b"b1"]);
+    behind.durable_point().unwrap();
+
+    assert_eq!(read(), first);
+}
+
+proptest! {
+    /// Every read is repeated after every later step, so that most results come from the cache.
+    #[test]
+    fn cached_reads_follow_all_writes(steps in prop::collection::vec((step(), any::<bool>()), 1..60)) {
+        let behind = WriteBehind::new(Arc::new(MemoryKv::new())).unwrap();
+        let memory = MemoryKv::new();
+        let both: [&dyn Kv; 2] = [&behind, &memory];
+        let mut keys = Vec::new();
+        let mut ranges = Vec::new();
+
+        for (step, is_flushed) in steps {
+            match step {
+                Step::Apply(writes) => both.iter().for_each(|kv| kv.apply(batch(writes.clone())).unwrap()),
+                Step::Load(writes) => both.iter().for_each(|kv| kv.load(batch(writes.clone())).unwrap()),
+                Step::Get(key) => keys.push(key),
+                Step::Range(start, end, reverse, limit) => ranges.push((start, end, reverse, limit)),
+                Step::Sync => {}
+                Step::Clear => both.iter().for_each(|kv| kv.clear().unwrap()),
+            }
+            if is_flushed {
+                behind.durable_point().unwrap();
+            }
+
+            for key in &keys {
+                prop_assert_eq!(behind.get(key), memory.get(key));
+            }
+            for (start, end, reverse, limit) in &ranges {
+                let [cached, expected] = both.map(|kv| kv.range(start, end.as_deref(), *reverse, *limit));
+                prop_assert_eq!(cached, expected);
+            }
+        }
+    }
+}

@@ -1,73 +1,130 @@
-//! A read cache for the engine: some rows, and the last key of each keyspace.
+//! A read cache for the engine: some rows and ranges, and the last key of each keyspace.
 //!
 //! The engine blocks readers while it applies a batch, so every avoided read also avoids a wait.
-//! Frequently read rows (the caller, the account, the cluster version) are cached here. A key that
-//! sorts after the last key of its keyspace is known to be absent without a read. This helps in
-//! keyspaces whose new keys are added at the end.
+//! Frequent reads (the caller, the account, its teams, absent settings) are cached here, and a pass
+//! over all images does not displace them. A key that sorts after the last key of its keyspace is
+//! known to be absent without a read. This helps in keyspaces whose new keys are added at the end.
 
-use std::collections::HashMap;
+use std::sync::{Arc, OnceLock};
 
-use crate::kv::{Key, Value};
-use crate::limits::{KNOWN_ROWS_BYTES_MAX, WRITE_BEHIND_ENTRY_BYTES};
+use quick_cache::Weighter;
+use quick_cache::sync::Cache;
 
-#[derive(Default)]
-pub(super) struct ReadCache {
-    /// `young` holds the rows read in the current cache generation, and `old` holds the rows read
-    /// in the previous generation. Rows in neither map have not been used recently.
-    young: HashMap<Key, Value>,
-    old: HashMap<Key, Value>,
-    young_bytes: usize,
-    /// Upper bound of each keyspace's keys, by keyspace byte.
-    ends: HashMap<u8, Key>,
+use super::Writes;
+use crate::kv::{Key, KvError, Page, Value, View, bounds};
+use crate::limits::{
+    KNOWN_RANGE_BYTES_MAX, KNOWN_RANGES_BYTES_MAX, KNOWN_ROWS_BYTES_MAX, WRITE_BEHIND_ENTRY_BYTES,
+};
+
+/// The size of a typical entry, from which a cache estimates their number.
+const TYPICAL_BYTES: usize = 512;
+
+/// The arguments of [`View::range`].
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub(super) struct RangeQuery {
+    pub(super) start: Key,
+    pub(super) end: Option<Key>,
+    pub(super) reverse: bool,
+    pub(super) limit: usize,
 }
 
-fn size_of(key: &[u8], value: &[u8]) -> usize {
-    WRITE_BEHIND_ENTRY_BYTES + key.len() + value.len()
+impl RangeQuery {
+    pub(super) fn run(&self, view: &dyn View) -> Result<Page, KvError> {
+        view.range(&self.start, self.end.as_deref(), self.reverse, self.limit)
+    }
+
+    pub(super) fn is_changed_by(&self, writes: &Writes) -> bool {
+        let bounds = bounds(&self.start, self.end.as_deref());
+        bounds.is_some_and(|bounds| writes.range::<[u8], _>(bounds).next().is_some())
+    }
+}
+
+#[derive(Clone)]
+pub(super) struct ByteWeight;
+
+fn size_of(key: &[u8], value: Option<&[u8]>) -> u64 {
+    (WRITE_BEHIND_ENTRY_BYTES + key.len() + value.map_or(0, <[u8]>::len)) as u64
+}
+
+fn range_size(query: &RangeQuery, page: &Page) -> u64 {
+    let rows = page.iter().map(|(key, value)| size_of(key, Some(value)));
+    size_of(&query.start, query.end.as_deref()) + rows.sum::<u64>()
+}
+
+impl Weighter<Key, Option<Value>> for ByteWeight {
+    fn weight(&self, key: &Key, value: &Option<Value>) -> u64 {
+        size_of(key, value.as_deref())
+    }
+}
+
+impl Weighter<RangeQuery, Arc<Page>> for ByteWeight {
+    fn weight(&self, query: &RangeQuery, page: &Arc<Page>) -> u64 {
+        range_size(query, page)
+    }
+}
+
+/// Changes whenever the engine has changed. A result that was read at an earlier epoch may be outdated.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) struct Epoch(u64);
+
+pub(super) struct ReadCache {
+    pub(super) epoch: Epoch,
+    /// `None` for a key that is absent.
+    pub(super) rows: Cache<Key, Option<Value>, ByteWeight>,
+    ranges: Cache<RangeQuery, Arc<Page>, ByteWeight>,
+    /// Upper bound of each keyspace's keys, by keyspace byte.
+    ends: Vec<OnceLock<Key>>,
+}
+
+impl Default for ReadCache {
+    fn default() -> Self {
+        Self {
+            epoch: Epoch::default(),
+            rows: cache(KNOWN_ROWS_BYTES_MAX),
+            ranges: cache(KNOWN_RANGES_BYTES_MAX),
+            ends: (0..=u8::MAX).map(|_| OnceLock::new()).collect(),
+        }
+    }
+}
+
+fn cache<K: Eq + std::hash::Hash, V: Clone>(bytes_max: usize) -> Cache<K, V, ByteWeight>
+where
+    ByteWeight: Weighter<K, V>,
+{
+    Cache::with_weighter(bytes_max / TYPICAL_BYTES, bytes_max as u64, ByteWeight)
 }
 
 impl ReadCache {
-    /// Returns a key's cached value.
-    pub(super) fn value(&mut self, key: &[u8]) -> Option<Value> {
-        if let Some(value) = self.young.get(key) {
-            return Some(value.clone());
-        }
-        let (key, value) = self.old.remove_entry(key)?;
-        self.learn(key, value.clone());
-        Some(value)
+    pub(super) fn page(&self, query: &RangeQuery) -> Option<Page> {
+        self.ranges.get(query).map(Arc::unwrap_or_clone)
     }
 
-    /// Caches a value that was read.
-    pub(super) fn learn(&mut self, key: Key, value: Value) {
-        let bytes = size_of(&key, &value);
-        if self.young_bytes + bytes > KNOWN_ROWS_BYTES_MAX / 2 {
-            self.old = std::mem::take(&mut self.young);
-            self.young_bytes = 0;
+    pub(super) fn learn_page(&self, query: &RangeQuery, page: &Page) {
+        if range_size(query, page) <= KNOWN_RANGE_BYTES_MAX {
+            self.ranges.insert(query.clone(), Arc::new(page.clone()));
         }
-        self.young_bytes += bytes;
-        self.young.insert(key, value);
     }
 
-    /// Updates a cached row after a write to the engine.
-    pub(super) fn written(&mut self, key: &[u8], value: Option<&Value>) {
-        for rows in [&mut self.young, &mut self.old] {
-            match (value, rows.get_mut(key)) {
-                (Some(value), Some(known)) => known.clone_from(value),
-                (None, Some(_)) => _ = rows.remove(key),
-                (_, None) => {}
-            }
+    /// Updates the cache after a write to the engine.
+    pub(super) fn written(&mut self, writes: &Writes) {
+        self.epoch.0 += 1;
+        self.ranges.retain(|query, _| !query.is_changed_by(writes));
+
+        for (key, value) in writes.iter().filter(|(key, _)| self.rows.contains_key(*key)) {
+            self.rows.insert(key.clone(), value.clone());
         }
     }
 
     /// Returns whether a key sorts after all of the engine's keys in its keyspace; `None` if the
     /// keyspace's end is not known yet.
     pub(super) fn is_beyond(&self, key: &[u8]) -> Option<bool> {
-        let end = self.ends.get(key.first()?)?;
+        let end = self.ends[usize::from(*key.first()?)].get()?;
         Some(key > end.as_slice())
     }
 
     /// Records the last key of a keyspace.
-    pub(super) fn set_end(&mut self, keyspace: u8, last: Key) {
-        self.ends.insert(keyspace, last);
+    pub(super) fn set_end(&self, keyspace: u8, last: Key) {
+        self.ends[usize::from(keyspace)].get_or_init(|| last);
     }
 
     /// Extends the keyspace ends with sorted keys that are about to be written to the engine.
@@ -79,7 +136,7 @@ impl ReadCache {
                 continue;
             }
             seen = first;
-            if let Some(end) = first.and_then(|first| self.ends.get_mut(&first))
+            if let Some(end) = first.and_then(|first| self.ends[usize::from(first)].get_mut())
                 && key > end
             {
                 end.clone_from(key);
@@ -88,7 +145,7 @@ impl ReadCache {
     }
 
     pub(super) fn clear(&mut self) {
-        *self = Self::default();
+        *self = Self { epoch: Epoch(self.epoch.0 + 1), ..Self::default() };
     }
 }
 
@@ -97,22 +154,29 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rows_that_are_read_stay_and_others_go() {
-        let mut known = ReadCache::default();
-        let value = Value::from(vec![0; KNOWN_ROWS_BYTES_MAX / 16]);
-        known.learn(b"hot".to_vec(), "1".into());
-        for number in 0..100_u8 {
-            known.learn(vec![number], value.clone());
-            assert_eq!(known.value(b"hot").unwrap(), "1");
+    fn a_scan_does_not_displace_a_frequently_read_row() {
+        let known = ReadCache::default();
+        known.rows.insert(b"hot".to_vec(), None);
+        known.rows.get(&b"hot"[..]).unwrap();
+
+        let value = Value::from(vec![0; 1024]);
+        for number in 0..4 * KNOWN_ROWS_BYTES_MAX / value.len() {
+            known.rows.insert(number.to_be_bytes().to_vec(), Some(value.clone()));
         }
-        assert!(known.value(&[0]).is_none());
-        assert!(known.young.len() + known.old.len() <= 17);
-        known.written(b"hot", Some(&"2".into()));
-        assert_eq!(known.value(b"hot").unwrap(), "2");
-        known.written(b"hot", None);
-        assert_eq!(known.value(b"hot"), None);
-        known.written(b"cold", Some(&"3".into()));
-        assert_eq!(known.value(b"cold"), None, "nobody asked for it");
+
+        assert_eq!(known.rows.get(&b"hot"[..]), Some(None));
+        assert!(known.rows.weight() <= KNOWN_ROWS_BYTES_MAX as u64);
+    }
+
+    #[test]
+    fn a_write_that_is_too_large_to_cache_removes_the_earlier_value() {
+        let mut known = ReadCache::default();
+        known.rows.insert(b"key".to_vec(), Some("small".into()));
+
+        let large = Value::from(vec![0; KNOWN_ROWS_BYTES_MAX]);
+        known.written(&Writes::from([(b"key".to_vec(), Some(large))]));
+
+        assert_eq!(known.rows.get(&b"key"[..]), None);
     }
 
     #[test]
