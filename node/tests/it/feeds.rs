@@ -7,7 +7,8 @@ use reqwest::{Method, StatusCode};
 use serde_json::{Value, json};
 
 const UNKNOWN_DRIVER: &str = "/kedge/v1/feeds/drivers/nobody";
-const KEV: &str = "www.cisa.gov/sites/default/files/feeds/known_exploited_vulnerabilities.json";
+pub(crate) const KEV: &str =
+    "www.cisa.gov/sites/default/files/feeds/known_exploited_vulnerabilities.json";
 const DEBIAN: &str = "/kedge/v1/feeds/drivers/debian";
 
 struct World {

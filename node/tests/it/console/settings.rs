@@ -1,6 +1,7 @@
 //! The settings pages. One node serves all tasks, and the audit log then has their records.
 
 use super::start_node;
+use crate::feeds::KEV;
 use kedge_testkit::image::debian;
 use kedge_testkit::node::{Client, TestNode, TestResponse};
 use kedge_testkit::registry::FakeRegistry;
@@ -223,4 +224,38 @@ async fn alerts_events_and_jobs_show_names_and_saving_keeps_an_alert_open() {
         let alert = admin.get(&format!("/kedge/v1/alerts/{id}")).await.json();
         assert_eq!((&alert["state"], &alert["assignee"]), (&json!(state), &json!("web")));
     }
+}
+
+async fn page_after_sync(admin: &Client) -> TestResponse {
+    let answer = admin.submit("/console/feeds", &[("action", "sync")]).await;
+    assert_saved(&answer);
+
+    admin.get(answer.headers["location"].to_str().unwrap()).await
+}
+
+#[tokio::test]
+async fn a_sync_with_a_failed_feed_is_not_confirmed() {
+    let node = TestNode::start().await;
+    assert_shows(&page_after_sync(&node.admin).await, &["Synced."]);
+
+    std::fs::write(node.path("mirror").join(KEV), "<html>busy</html>").unwrap();
+    let page = page_after_sync(&node.admin).await;
+
+    assert_shows(&page, &["Some feeds failed to sync."]);
+    assert!(!page.text.contains("Synced."));
+}
+
+#[tokio::test]
+async fn an_unfinished_sync_is_not_confirmed() {
+    let silent_mirror = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let node = TestNode::start_with(|config| {
+        config.app.feed_sync_wait_s = 0;
+        config.work.feeds.mirror = format!("http://{}", silent_mirror.local_addr().unwrap());
+    })
+    .await;
+
+    let page = page_after_sync(&node.admin).await;
+
+    assert_shows(&page, &["The sync has not finished."]);
+    assert!(!page.text.contains("Synced."));
 }
