@@ -452,6 +452,8 @@ pub const INVENTORY_CURRENT_MS: i64 = 30 * 60_000;
 pub const RECENT_USE_MS: i64 = 14 * 86_400_000;
 /// Parsed inventory reports in memory. Each has the distinct images of one namespace.
 pub const REPORTS_CACHED_MAX: usize = 10_000;
+/// Accounts whose running images stay resolved. Those of further accounts are read again.
+pub const RUNNING_ACCOUNTS_CACHED_MAX: usize = 1_000;
 /// The marks of builds also depend on time, so they are checked this often without other changes.
 pub const BUILDS_RECHECK_MS: u64 = 60_000;
 /// Images per account that lifecycle policies delete in one run. The next run continues.

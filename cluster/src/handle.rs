@@ -27,6 +27,7 @@ use crate::events::Change;
 use crate::inner::Inner;
 use crate::lifecycle::Running;
 use crate::membership::pulse;
+use crate::read_set::ReadSet;
 use crate::server::Server;
 use crate::simulation::spawn_blocking;
 
@@ -152,6 +153,12 @@ impl Handle {
     #[must_use]
     pub fn revision(&self, keyspace: Keyspace) -> Option<u64> {
         self.inner.storage.state.revision(keyspace)
+    }
+
+    /// Returns an empty read set, which is more precise than [`Self::revision`] for images and tags.
+    #[must_use]
+    pub fn read_set(&self) -> ReadSet {
+        ReadSet::new(Arc::clone(&self.inner.storage.state.row_log))
     }
 
     /// Reads the local state, which may be stale. The closure runs immediately on this thread; it

@@ -36,6 +36,7 @@ mod leadership;
 mod lifecycle;
 mod propose;
 mod questions;
+mod read_set;
 mod reads;
 mod server;
 
@@ -72,5 +73,6 @@ pub use membership::removal::{Removal, removal_of};
 pub use options::{Engine, Options, PeerOptions, Peering, Timing};
 pub use origin::{mark_drill, replaces_cluster};
 pub use questions::NodeQueryHandler;
+pub use read_set::ReadSet;
 pub use rejoin::rejoin;
 pub use start::start;

@@ -107,3 +107,7 @@ pub const BLOBS_PER_QUERY_MAX: usize = 1_000;
 /// Maximum log size that a leader retains for lagging followers although snapshots cover those
 /// entries. Beyond this limit, the followers receive another snapshot.
 pub const LOG_FOR_FOLLOWERS_BYTES_MAX: u64 = 512 << 20;
+
+/// Writes to images and tags that are remembered: about a minute of a fast import. A [`crate::ReadSet`]
+/// that has missed more counts as changed.
+pub const ROW_WRITES_KEPT: usize = 16_384;

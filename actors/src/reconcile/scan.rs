@@ -12,7 +12,7 @@ use kedge_model::limits::IMAGE_TAGS_MAX;
 use kedge_model::source::VERDICT_LEVEL;
 use kedge_model::verdict::Inputs;
 use kedge_state::{image, source};
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// An asset with outdated verdicts.
@@ -43,7 +43,7 @@ pub(super) async fn scan(
     // An unreadable inventory report must not keep the other verdicts outdated.
     let running = services.watches.running_references(account).await.unwrap_or_else(|error| {
         tracing::debug!(%account, %error, "failed to read running images");
-        HashMap::new()
+        Arc::default()
     });
     let rules = current.fingerprint_rules();
     let snapshots = services.estate.snapshots(account, running.keys(), rules).await?;

@@ -7,6 +7,7 @@ use kedge_artifact::digest::Digest;
 use kedge_model::tokens::AccountName;
 use parking_lot::Mutex;
 use std::collections::{BTreeSet, HashMap};
+use std::sync::Arc;
 
 pub(crate) type References = HashMap<Digest, BTreeSet<String>>;
 
@@ -16,9 +17,9 @@ pub struct RunningReferences(Mutex<Known>);
 #[derive(Default)]
 struct Known {
     /// Quick to read, so that a list reflects a report at once.
-    running: HashMap<AccountName, References>,
+    running: HashMap<AccountName, Arc<References>>,
     /// See [`crate::usage::NameReader`].
-    in_use: HashMap<AccountName, References>,
+    in_use: HashMap<AccountName, Arc<References>>,
     changed: BTreeSet<(AccountName, Digest)>,
 }
 
@@ -30,12 +31,12 @@ impl RunningReferences {
         accounts.filter_map(|all| all.get(account)?.get(image)).flatten().cloned().collect()
     }
 
-    pub(crate) fn set(&self, account: &AccountName, references: &References) {
+    pub(crate) fn set(&self, account: &AccountName, references: &Arc<References>) {
         let Known { running, changed, .. } = &mut *self.0.lock();
         changed.extend(replace(running, account, references));
     }
 
-    pub(crate) fn set_in_use(&self, account: &AccountName, references: &References) {
+    pub(crate) fn set_in_use(&self, account: &AccountName, references: &Arc<References>) {
         let Known { in_use, changed, .. } = &mut *self.0.lock();
         changed.extend(replace(in_use, account, references));
     }
@@ -48,13 +49,16 @@ impl RunningReferences {
 
 /// Returns the images whose references have changed.
 fn replace(
-    accounts: &mut HashMap<AccountName, References>,
+    accounts: &mut HashMap<AccountName, Arc<References>>,
     account: &AccountName,
-    references: &References,
+    references: &Arc<References>,
 ) -> Vec<(AccountName, Digest)> {
     let before = accounts.remove(account).unwrap_or_default();
     if !references.is_empty() {
-        accounts.insert(account.clone(), references.clone());
+        accounts.insert(account.clone(), Arc::clone(references));
+    }
+    if Arc::ptr_eq(&before, references) {
+        return Vec::new();
     }
 
     let digests = before.keys().chain(references.keys());

@@ -50,7 +50,7 @@ pub(crate) const INPUTS: [Keyspace; 12] = [
 ];
 
 /// The images, sources and SBOMs of an account that are in use.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub struct AssetsInUse {
     reasons: HashMap<Digest, BTreeSet<UseReason>>,
     /// The references by which workloads use each image.
@@ -62,12 +62,10 @@ pub struct AssetsInUse {
 impl AssetsInUse {
     pub async fn read(shared: &Shared, account: &AccountName) -> Result<Self, Fault> {
         let since = recent_since(shared)?;
-        let (reported, lost_report) = workloads::read(shared, account, since).await?;
+        let mut in_use = workloads::read(shared, account, since).await?;
 
         let account = account.clone();
         let resolve = move |view: &dyn View| {
-            let mut in_use = Self { lost_report, ..Self::default() };
-            workloads::add(&mut in_use, view, &account, reported)?;
             releases::add(&mut in_use, view, &account, since)?;
             Ok::<_, StateError>(in_use)
         };

@@ -53,7 +53,7 @@ impl NameReader {
         };
         let references = blocking(move || Ok(read())).await??;
 
-        shared.running.set_in_use(account, &references);
+        shared.running.set_in_use(account, &references.into());
         self.revisions = revisions;
         Ok(())
     }

@@ -2,7 +2,7 @@
 
 use super::AssetsInUse;
 use crate::archives::running::Container;
-use crate::limits::{INVENTORY_CURRENT_MS, REPORTS_CACHED_MAX};
+use crate::limits::{INVENTORY_CURRENT_MS, REPORTS_CACHED_MAX, RUNNING_ACCOUNTS_CACHED_MAX};
 use crate::runtime::fault::Fault;
 use crate::runtime::shared::{Shared, blocking};
 use crate::watches::node_platform;
@@ -10,6 +10,7 @@ use kedge_artifact::digest::Digest;
 use kedge_artifact::image::Platform;
 use kedge_artifact::reference::Reference;
 use kedge_artifact::time::Timestamp;
+use kedge_cluster::ReadSet;
 use kedge_model::inventory::Inventory;
 use kedge_model::tokens::AccountName;
 use kedge_model::usage::UseReason;
@@ -55,20 +56,57 @@ fn platforms_of_nodes<'de, D: Deserializer<'de>>(nodes: D) -> Result<BTreeSet<Pl
         .collect())
 }
 
-/// Parsed reports, by the digest of their document.
-pub struct ReportCache(Cache<Digest, Arc<Report>>);
+pub struct ReportCache {
+    /// By the digest of their document.
+    parsed: Cache<Digest, Arc<Report>>,
+    resolved: Cache<AccountName, Arc<ResolvedReports>>,
+}
 
 impl Default for ReportCache {
     fn default() -> Self {
-        Self(Cache::new(REPORTS_CACHED_MAX))
+        Self {
+            parsed: Cache::new(REPORTS_CACHED_MAX),
+            resolved: Cache::new(RUNNING_ACCOUNTS_CACHED_MAX),
+        }
+    }
+}
+
+/// The images that an account's workloads use, with the inputs of that result.
+struct ResolvedReports {
+    clusters: Vec<Vec<DatedReport>>,
+    images: ReadSet,
+    in_use: AssetsInUse,
+}
+
+/// A report at one time. Equal values have the same images in use.
+struct DatedReport {
+    report: Arc<Report>,
+    recency: Recency,
+    /// The number of ended images that still count.
+    recent_count: usize,
+}
+
+impl DatedReport {
+    fn new(report: Arc<Report>, recency: Recency, since: Timestamp) -> Self {
+        let recent_count = report.ended.iter().filter(|ended| ended.last_seen >= since).count();
+        Self { report, recency, recent_count }
+    }
+}
+
+impl PartialEq for DatedReport {
+    fn eq(&self, other: &Self) -> bool {
+        let Self { report, recency, recent_count } = self;
+        Arc::ptr_eq(report, &other.report)
+            && *recency == other.recency
+            && *recent_count == other.recent_count
     }
 }
 
 /// Each distinct image with the platform of the nodes that can run it, if that is known.
-pub(super) type ReportedImages = HashMap<(Container, Option<Platform>), UseReason>;
+type ReportedImages = HashMap<(Container, Option<Platform>), UseReason>;
 
 /// The state of the last report of a namespace.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Recency {
     Current,
     /// The whole cluster has stopped reporting, which does not show that anything has stopped running.
@@ -120,13 +158,13 @@ impl Report {
 }
 
 async fn load(shared: &Shared, document: Digest) -> Result<Arc<Report>, Fault> {
-    if let Some(report) = shared.reports.0.get(&document) {
+    if let Some(report) = shared.reports.parsed.get(&document) {
         return Ok(report);
     }
 
     let bytes = shared.get_document(document).await?;
     let report = Arc::new(blocking(move || Ok(Report::parse(&bytes))).await??);
-    shared.reports.0.insert(document, Arc::clone(&report));
+    shared.reports.parsed.insert(document, Arc::clone(&report));
     Ok(report)
 }
 
@@ -146,17 +184,47 @@ pub(crate) async fn containers(
     Ok(containers)
 }
 
-/// Returns the images of all readable reports, and the error of one that is lost.
+/// Returns the images of all readable reports.
 pub(super) async fn read(
     shared: &Shared,
     account: &AccountName,
     since: Timestamp,
-) -> Result<(ReportedImages, Option<Fault>), Fault> {
+) -> Result<AssetsInUse, Fault> {
+    let (clusters, lost_report) = read_clusters(shared, account, since).await?;
+    let last = shared.reports.resolved.get(account);
+
+    let handle = shared.handle.clone();
+    let owner = account.clone();
+    let update = move || {
+        let resolved =
+            match last.filter(|last| last.clusters == clusters && last.images.is_unchanged()) {
+                Some(last) => last,
+                None => {
+                    let images = handle.read_set();
+                    let look_up = |view: &dyn View| resolve(view, &owner, &clusters, since);
+                    let in_use = handle.read(|view| images.record(view, look_up))?;
+                    Arc::new(ResolvedReports { clusters, images, in_use })
+                }
+            };
+        Ok::<_, StateError>((resolved.in_use.clone(), resolved))
+    };
+    let (in_use, resolved) = blocking(move || Ok(update())).await??;
+
+    shared.reports.resolved.insert(account.clone(), resolved);
+    Ok(AssetsInUse { lost_report, ..in_use })
+}
+
+/// Returns the readable reports of each cluster, and the error of one that is lost.
+async fn read_clusters(
+    shared: &Shared,
+    account: &AccountName,
+    since: Timestamp,
+) -> Result<(Vec<Vec<DatedReport>>, Option<Fault>), Fault> {
     let parts = shared.handle.read(|view| inventory::list(view, account))?;
     let is_same_cluster =
         |a: &Inventory, b: &Inventory| a.runtime == b.runtime && a.cluster == b.cluster;
 
-    let mut images = ReportedImages::new();
+    let mut clusters = Vec::new();
     let mut lost_report = None;
     for cluster in parts.chunk_by(is_same_cluster).collect::<Vec<_>>() {
         let cluster_last_seen = cluster.iter().map(|part| part.last_seen).max().unwrap_or_default();
@@ -169,26 +237,26 @@ pub(super) async fn read(
             }
 
             match load(shared, part.document).await {
-                Ok(report) => reports.push((report, recency)),
+                Ok(report) => reports.push(DatedReport::new(report, recency, since)),
                 Err(error) if error.is_lost_document() => lost_report = Some(error),
                 Err(error) => return Err(error),
             }
         }
-        add_cluster(&mut images, &reports, since);
+        clusters.push(reports);
     }
-    Ok((images, lost_report))
+    Ok((clusters, lost_report))
 }
 
-fn add_cluster(images: &mut ReportedImages, reports: &[(Arc<Report>, Recency)], since: Timestamp) {
+fn add_cluster(images: &mut ReportedImages, reports: &[DatedReport], since: Timestamp) {
     // A pod can move to any node.
-    let known = reports.iter().flat_map(|(report, _)| &report.platforms);
+    let known = reports.iter().flat_map(|dated| &dated.report.platforms);
     let mut platforms: Vec<Option<&Platform>> = known.map(Some).collect();
     if platforms.is_empty() {
         platforms.push(None);
     }
 
     for (image, reason) in
-        reports.iter().flat_map(|(report, recency)| report.images(*recency, since))
+        reports.iter().flat_map(|dated| dated.report.images(dated.recency, since))
     {
         for platform in &platforms {
             let known = images.entry((image.clone(), platform.cloned())).or_insert(reason.clone());
@@ -198,12 +266,16 @@ fn add_cluster(images: &mut ReportedImages, reports: &[(Arc<Report>, Recency)], 
 }
 
 /// Resolves the reported names to the account's images. Blocks.
-pub(super) fn add(
-    in_use: &mut AssetsInUse,
+fn resolve(
     view: &dyn View,
     account: &AccountName,
-    reported: ReportedImages,
-) -> Result<(), StateError> {
+    clusters: &[Vec<DatedReport>],
+    since: Timestamp,
+) -> Result<AssetsInUse, StateError> {
+    let mut reported = ReportedImages::new();
+    clusters.iter().for_each(|reports| add_cluster(&mut reported, reports, since));
+
+    let mut in_use = AssetsInUse::default();
     for ((Container { image_tag, mut image_digest }, platform), reason) in reported {
         // An image that has not been pulled may have a digest in its reference.
         if image_digest.is_empty()
@@ -218,7 +290,7 @@ pub(super) fn add(
             in_use.references.entry(image.digest).or_default().insert(image_tag);
         }
     }
-    Ok(())
+    Ok(in_use)
 }
 
 #[cfg(test)]
@@ -252,6 +324,16 @@ mod tests {
             reasons(0, 0),
             [UseReason::Running, UseReason::Declared, UseReason::RanRecently]
         );
+    }
+
+    #[test]
+    fn a_report_differs_once_an_ended_image_has_expired() {
+        let ended = EndedImage { last_seen: Timestamp(10), ..EndedImage::default() };
+        let report = Arc::new(Report { ended: vec![ended], ..Report::default() });
+        let since = |time| DatedReport::new(Arc::clone(&report), Recency::Current, Timestamp(time));
+
+        assert!(since(0) == since(10));
+        assert!(since(10) != since(11));
     }
 
     #[test]

@@ -27,9 +27,10 @@ pub use machines::Machines;
 pub(crate) use machines::node_platform;
 pub use preview::Preview;
 pub use push::{Push, PushOutcome};
+pub use references::RunningInputs;
 pub use running::{ANALYZE_RUNNING, RunningAnalysis};
 
-use crate::limits::PUSHES_MAX;
+use crate::limits::{PUSHES_MAX, RUNNING_ACCOUNTS_CACHED_MAX};
 use crate::registries::lookup::Registries;
 use crate::runtime::fault::Fault;
 use crate::runtime::shared::Shared;
@@ -37,9 +38,11 @@ use agenda::Item;
 use kedge_artifact::image::Platform;
 use kedge_model::command::{Command, Response, entities};
 use kedge_model::subscription::{Answer, Change, WatchedTag};
+use kedge_model::tokens::AccountName;
 use kedge_state::row::StateError;
 use kedge_state::subscription;
 use parking_lot::Mutex;
+use quick_cache::sync::Cache;
 use std::sync::{Arc, OnceLock};
 use tokio::sync::Semaphore;
 
@@ -60,6 +63,7 @@ pub struct Watches {
     plans: Mutex<Arc<plan::Plans>>,
     pushes: Arc<Semaphore>,
     summaries: Mutex<running::Summaries>,
+    references: Cache<AccountName, references::KnownReferences>,
 }
 
 impl Watches {
@@ -71,6 +75,7 @@ impl Watches {
             plans: Mutex::default(),
             pushes: Arc::new(Semaphore::new(PUSHES_MAX)),
             summaries: Mutex::default(),
+            references: Cache::new(RUNNING_ACCOUNTS_CACHED_MAX),
         }
     }
 

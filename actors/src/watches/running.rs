@@ -18,11 +18,13 @@ use kedge_artifact::digest::Digest;
 use kedge_artifact::image::Platform;
 use kedge_artifact::reference::Reference;
 use kedge_artifact::time::HOUR_MS;
+use kedge_cluster::ReadSet;
 use kedge_model::command::{AddImage, Command, entities};
 use kedge_model::inventory::{Change, Inventory, Runtime, Unreadable};
 use kedge_model::tokens::AccountName;
 use kedge_state::row::StateError;
 use kedge_state::{image, inventory};
+use kedge_storage::kv::View;
 use parking_lot::Mutex;
 use serde::Deserialize;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
@@ -259,7 +261,8 @@ impl Watches {
         }
 
         let now = self.now();
-        let resolved = self.resolve_names(account, names.clone()).await?.into_iter();
+        let images = self.shared.handle.read_set();
+        let resolved = self.resolve_names(account, names.clone(), images).await?.into_iter();
         let missing = resolved.filter(|(_, image)| image.is_none()).map(|(name, _)| name);
         let room = memory.room(images_an_hour, now).min(RUNNING_FOUND_MAX);
         let mut due: Vec<Name> = missing.filter(|name| memory.is_due(name, now)).collect();
@@ -303,6 +306,7 @@ impl Watches {
         &self,
         account: &AccountName,
         names: BTreeSet<Name>,
+        images: ReadSet,
     ) -> Result<Vec<(Name, Option<Digest>)>, Fault> {
         let handle = self.shared.handle.clone();
         let account = account.clone();
@@ -310,7 +314,8 @@ impl Watches {
         let resolve = move |name: Name| {
             let reported = (name.image_digest.as_str(), name.image_tag.as_str());
             let platform = name.platform.as_ref();
-            let image = handle.read(|it| inventory::image_on(it, &account, reported, platform))?;
+            let look_up = |view: &dyn View| inventory::image_on(view, &account, reported, platform);
+            let image = handle.read(|view| images.record(view, look_up))?;
             Ok((name, image.map(|image| image.digest)))
         };
         blocking(move || Ok(names.into_iter().map(resolve).collect())).await?

@@ -26,6 +26,7 @@ pub(crate) mod offline;
 mod receive;
 mod record;
 mod revisions;
+pub(crate) mod row_log;
 #[cfg(feature = "sim")]
 mod runtime;
 mod serve;

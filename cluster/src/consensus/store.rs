@@ -21,6 +21,7 @@ use super::cut::Cut;
 use super::digest::{Change, digest_key, keep_digest, next_digest};
 use super::record::{AppliedRecord, SnapshotHeader};
 use super::revisions::Revisions;
+use super::row_log::{RowHash, RowLog};
 use super::snapshot::{SnapshotDirectory, SnapshotError, SnapshotFile, SnapshotReader};
 use super::{EntryOf, LogIdOf, PayloadOf, Reply, StoredMembershipOf, encoding};
 use crate::limits::{INSTALL_BATCH_BYTES, INSTALL_BATCH_KEYS};
@@ -52,6 +53,7 @@ pub(crate) struct StateStore {
     // Counts changes to users and accounts.
     caller_changes: AtomicU64,
     revisions: Revisions,
+    pub(crate) row_log: Arc<Mutex<RowLog>>,
     // Set while a snapshot is loaded, which may take a minute.
     is_loading: AtomicBool,
     // Shared by readers. Held exclusively while a snapshot is loaded and the store is incomplete.
@@ -110,6 +112,7 @@ impl StateStore {
             position,
             caller_changes: AtomicU64::new(0),
             revisions: Revisions::default(),
+            row_log: Arc::default(),
             is_loading: AtomicBool::new(false),
             gate,
             snapshotting,
@@ -267,7 +270,9 @@ impl StateStore {
         }
         let changes_callers = batch.iter().any(|(key, _)| is_of_callers(key));
         let write = self.revisions.write(batch.iter().filter_map(|(key, _)| key.first().copied()));
+        let rows = batch.iter().filter_map(|(key, _)| RowHash::of(key)).collect();
         self.kv.apply(batch).map_err(store_error)?;
+        self.row_log.lock().record(rows);
         drop(write);
         if changes_callers {
             self.caller_changes.fetch_add(1, Ordering::AcqRel);
@@ -350,6 +355,7 @@ impl StateStore {
         let _gate = self.gate.write();
         let mut writer = self.writer();
         let _write = self.revisions.write(0..=u8::MAX);
+        self.row_log.lock().reset();
         writer.applied = None;
         // Delete the position first, so that a partly cleared store never looks valid.
         let mut batch = Batch::new();

@@ -305,6 +305,10 @@ pub const EXACT_IMAGES_MAX: u64 = 500;
 pub const APPROXIMATE_PAUSE_FACTOR: u32 = 50;
 pub const APPROXIMATE_AGE_MIN: Duration = Duration::from_secs(5);
 pub const APPROXIMATE_AGE_MAX: Duration = Duration::from_secs(120);
+/// How long the request that starts to compute such a result waits for it, and how long further requests do.
+/// The work has a low priority, so it can take a minute on a busy node.
+pub const APPROXIMATE_FIRST_WAIT: Duration = Duration::from_secs(5);
+pub const APPROXIMATE_FURTHER_WAIT: Duration = Duration::from_millis(100);
 
 /// Images that one request archives. Each needs a lookup and a check for running containers.
 pub const ARCHIVE_REQUEST_IMAGES_MAX: usize = 1_000;

@@ -3,7 +3,8 @@
 
 use crate::error::AppError;
 use crate::limits::{
-    ACCOUNTS_COUNTED_MAX, APPROXIMATE_AGE_MAX, APPROXIMATE_AGE_MIN, APPROXIMATE_PAUSE_FACTOR,
+    ACCOUNTS_COUNTED_MAX, APPROXIMATE_AGE_MAX, APPROXIMATE_AGE_MIN, APPROXIMATE_FIRST_WAIT,
+    APPROXIMATE_FURTHER_WAIT, APPROXIMATE_PAUSE_FACTOR,
 };
 use futures::future::BoxFuture;
 use kedge_state::account::AccountKey;
@@ -11,7 +12,8 @@ use quick_cache::sync::Cache;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::Instant;
+use tokio::task::JoinHandle;
+use tokio::time::{Instant, timeout};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Freshness {
@@ -93,13 +95,17 @@ impl<V: Clone + Send + 'static> Slot<V> {
         value
     }
 
-    fn compute_in_background(self: Arc<Self>, computation: Computation<V>) {
-        let Ok(turn) = Arc::clone(&self.turn).try_lock_owned() else { return };
+    /// Returns `None` if another computation is running.
+    fn compute_in_background(
+        self: Arc<Self>,
+        computation: Computation<V>,
+    ) -> Option<JoinHandle<Result<V, AppError>>> {
+        let turn = Arc::clone(&self.turn).try_lock_owned().ok()?;
 
-        kedge_task::spawn(async move {
-            drop(self.compute(computation).await);
-            drop(turn);
-        });
+        Some(kedge_task::spawn(async move {
+            let _turn = turn;
+            self.compute(computation).await
+        }))
     }
 }
 
@@ -113,6 +119,11 @@ impl<V, K: Eq + std::hash::Hash> Default for Reused<V, K> {
 }
 
 impl<V: Clone + Send + 'static, K: Clone + Eq + std::hash::Hash> Reused<V, K> {
+    /// Returns the account's last result, however old it is.
+    pub(crate) fn last(&self, account: &K) -> Option<V> {
+        self.0.peek(account)?.last.lock().as_ref().map(|last| last.value.clone())
+    }
+
     /// Returns the account's last result unless it has expired. The computation must not depend on the
     /// caller's permissions.
     pub(crate) async fn get(
@@ -121,9 +132,7 @@ impl<V: Clone + Send + 'static, K: Clone + Eq + std::hash::Hash> Reused<V, K> {
         freshness: impl Fn(&Computed<V>) -> Freshness,
         computation: Computation<V>,
     ) -> Result<V, AppError> {
-        let Ok(slot) =
-            self.0.get_or_insert_with(account, || Ok::<_, Infallible>(Arc::new(Slot::new())));
-
+        let slot = self.slot(account);
         if let Some((value, freshness)) = slot.usable(&freshness) {
             if freshness == Freshness::Due {
                 slot.compute_in_background(computation);
@@ -137,6 +146,40 @@ impl<V: Clone + Send + 'static, K: Clone + Eq + std::hash::Hash> Reused<V, K> {
             Some((value, _)) => Ok(value),
             None => slot.compute(computation).await,
         }
+    }
+
+    /// Like [`Self::get`], for a result that a page can omit. Returns `None` if it is not ready in time, and
+    /// continues to compute it. Only the request that starts a computation waits long, so that a lone visitor
+    /// gets the result and a crowd is not delayed.
+    pub(crate) async fn get_if_ready(
+        &self,
+        account: &K,
+        freshness: impl Fn(&Computed<V>) -> Freshness,
+        computation: Computation<V>,
+    ) -> Result<Option<V>, AppError> {
+        let slot = self.slot(account);
+        let last = slot.usable(&freshness);
+        if let Some((value, Freshness::Current)) = last {
+            return Ok(Some(value));
+        }
+
+        match (last, Arc::clone(&slot).compute_in_background(computation)) {
+            (Some((value, _)), _) => Ok(Some(value)),
+            (None, Some(task)) => {
+                let result = timeout(APPROXIMATE_FIRST_WAIT, task).await;
+                result.ok().and_then(Result::ok).transpose()
+            }
+            (None, None) => {
+                drop(timeout(APPROXIMATE_FURTHER_WAIT, slot.turn.lock()).await);
+                Ok(slot.usable(&freshness).map(|(value, _)| value))
+            }
+        }
+    }
+
+    fn slot(&self, account: &K) -> Arc<Slot<V>> {
+        let Ok(slot) =
+            self.0.get_or_insert_with(account, || Ok::<_, Infallible>(Arc::new(Slot::new())));
+        slot
     }
 }
 
@@ -212,6 +255,31 @@ mod tests {
 
         tokio::time::advance(APPROXIMATE_AGE_MAX / 2).await;
         assert_eq!(last.approximate_freshness(), Freshness::Expired);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_slow_optional_result_is_omitted_until_it_is_ready() {
+        let reused = Reused::<u32, &str>::default();
+        let get = |computation| reused.get_if_ready(&"a", |_| Freshness::Current, computation);
+        let (finish, finished) = oneshot::channel();
+        let slow = async move { Ok(finished.await.unwrap()) }.boxed();
+
+        assert_eq!(get(slow).await.unwrap(), None);
+        assert_eq!(get(result(2)).await.unwrap(), None);
+
+        finish.send(1).unwrap();
+        assert_eq!(get(result(3)).await.unwrap(), Some(1));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_first_request_for_an_optional_result_outwaits_the_others() {
+        let reused = Reused::<u32, &str>::default();
+        let get = |computation| reused.get_if_ready(&"a", |_| Freshness::Current, computation);
+        let (finish, finished) = oneshot::channel();
+        let slow = async move { Ok(finished.await.unwrap()) }.boxed();
+
+        let second = get(result(2)).inspect(|_| finish.send(1).unwrap());
+        assert_eq!(futures::try_join!(get(slow), second).unwrap(), (Some(1), None));
     }
 
     #[tokio::test]

@@ -12,11 +12,12 @@ use kedge_actors::accounts;
 use kedge_actors::estate::finding_list::Namespaces;
 use kedge_actors::usage::Recency;
 use kedge_actors::watches::Machines;
-use kedge_cluster::Handle;
+use kedge_cluster::{Handle, ReadSet};
 use kedge_model::inventory::{Inventory, Runtime};
 use kedge_model::tokens::AccountName;
 use kedge_state::inventory as state;
 use kedge_state::row::StateError;
+use kedge_storage::kv::View;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
@@ -43,6 +44,7 @@ async fn last_reports(
 pub(super) async fn idle_namespaces(
     cx: &Context,
     account: &AccountName,
+    images: ReadSet,
 ) -> Result<(Namespaces, usize), AppError> {
     let since = cx.now().plus_ms(-INVENTORY_CURRENT_MS);
     let mut contexts = Vec::new();
@@ -76,9 +78,8 @@ pub(super) async fn idle_namespaces(
 
         let mut by_image = Namespaces::new();
         for ((name, platform), namespaces) in by_name {
-            if let Some(image) =
-                handle.read(|view| state::image_on(view, &account, name, platform))?
-            {
+            let look_up = |view: &dyn View| state::image_on(view, &account, name, platform);
+            if let Some(image) = handle.read(|view| images.record(view, look_up))? {
                 by_image.entry(image.digest).or_default().extend(namespaces);
             }
         }

@@ -10,11 +10,11 @@ use crate::reuse::{Computed, Freshness};
 use crate::runtime::inventory;
 use kedge_actors::estate::finding_list::{Namespace, Namespaces};
 use kedge_actors::reports::NotAdded;
-use kedge_actors::watches::Machines;
+use kedge_actors::watches::{Machines, RunningInputs};
 use kedge_artifact::digest::Digest;
 use kedge_artifact::image::Platform;
 use kedge_artifact::time::Timestamp;
-use kedge_cluster::Handle;
+use kedge_cluster::{Handle, ReadSet};
 use kedge_model::image::Image;
 use kedge_model::inventory::{Inventory, Runtime};
 use kedge_model::permission::Permission;
@@ -84,7 +84,7 @@ pub(super) async fn list_running(
     };
     let contexts = inventory::load_readable_contexts(cx, account, is_match).await?;
     let warning = (contexts.lost_count > 0).then(|| LOST_REPORT.to_owned());
-    Ok((usages(cx, account, &contexts.reports, filter).await?, warning))
+    Ok((usages(cx, account, &contexts.reports, filter, cx.handle().read_set()).await?, warning))
 }
 
 async fn usages(
@@ -92,6 +92,7 @@ async fn usages(
     account: &AccountName,
     contexts: &[ContextReport],
     filter: &RunningFilter,
+    images: ReadSet,
 ) -> Result<Vec<ImageUsage>, AppError> {
     let machines = load_node_platforms(cx, account, contexts).await?;
     let mut found = group_by_image(contexts, &machines, filter.history, cx.now());
@@ -110,7 +111,9 @@ async fn usages(
         handle.read(|view| {
             for (platform, usage) in &mut found {
                 let reported = (usage.digest.as_str(), usage.tag.as_str());
-                let image = state::image_on(view, &account, reported, platform.as_ref())?;
+                let image = images.record(view, |view| {
+                    state::image_on(view, &account, reported, platform.as_ref())
+                })?;
                 usage.image = image.map(Box::new);
             }
             Ok::<_, StateError>(merge(found))
@@ -167,6 +170,8 @@ pub(super) struct CachedPlacement {
     placement: Placement,
     /// The revisions before the computation, and the time after it.
     inputs: Inputs,
+    /// Slower to compare than `inputs`, but unaffected by other accounts and by images that do not run.
+    exact_inputs: Arc<RunningInputs>,
     container_count: usize,
     lost_report_count: usize,
 }
@@ -241,13 +246,23 @@ async fn compute_placement(
     account: &AccountName,
 ) -> Result<CachedPlacement, AppError> {
     let inputs = Inputs::read(cx);
-    let current = inventory::load_current_contexts(cx, account).await?;
+    let exact_inputs = Arc::new(cx.system().watches().running_inputs(account).await?);
     match cx.system().watches().running_references(account).await {
         Err(fault) if !fault.is_lost_document() => return Err(fault.into()),
         Ok(_) | Err(_) => {}
     }
 
-    let (mut namespaces, mut container_count) = idle_namespaces(cx, account).await?;
+    if let Some(last) = cx.runtime.inventories.counts.last(&cx.account_key(account)?)
+        && last.lost_report_count == 0
+        && exact_inputs.confirms(&last.exact_inputs)
+    {
+        return Ok(CachedPlacement { inputs, ..last });
+    }
+
+    let images = &exact_inputs.images;
+    let current = inventory::load_current_contexts(cx, account).await?;
+    let (mut namespaces, mut container_count) =
+        idle_namespaces(cx, account, images.clone()).await?;
     let mut known: HashMap<(Runtime, String, String), Arc<Namespace>> = HashMap::new();
     for report in &current.reports {
         container_count += report.document.containers.len();
@@ -256,7 +271,9 @@ async fn compute_placement(
     }
 
     let mut counts = ContainerCounts::new();
-    for usage in usages(cx, account, &current.reports, &RunningFilter::default()).await? {
+    for usage in
+        usages(cx, account, &current.reports, &RunningFilter::default(), images.clone()).await?
+    {
         let Some(image) = usage.image else { continue };
         *counts.entry(image.digest).or_default() += usage.container_count;
         let keys = usage.locations.into_iter().map(|it| (it.runtime, it.cluster, it.namespace));
@@ -277,6 +294,7 @@ async fn compute_placement(
     Ok(CachedPlacement {
         placement,
         inputs,
+        exact_inputs,
         container_count,
         lost_report_count: current.lost_count,
     })
@@ -391,7 +409,8 @@ fn merge(found: Vec<PlatformUsage>) -> Vec<ImageUsage> {
         }
     }
     let mut merged: Vec<ImageUsage> = merged.into_values().collect();
-    merged.sort_by_key(|it| (std::cmp::Reverse(it.container_count), it.tag.clone()));
+    merged
+        .sort_by(|a, b| b.container_count.cmp(&a.container_count).then_with(|| a.tag.cmp(&b.tag)));
     merged
 }
 
