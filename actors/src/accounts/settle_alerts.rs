@@ -2,6 +2,7 @@
 //! closed alerts that now fail for other reasons.
 
 use crate::runtime::fault::Fault;
+use crate::runtime::pinned::Priority;
 use crate::runtime::shared::{Shared, blocking};
 use crate::services::Services;
 use kedge_model::alert::{Alert, Change, LEVEL};
@@ -22,8 +23,8 @@ pub(super) async fn settle(services: &Services, account: &AccountName) -> Result
 
     let handle = shared.handle.clone();
     let owner = account.clone();
-    let (tags, doubtful) =
-        blocking(move || Ok(handle.read(|view| changed(view, &owner)))).await??;
+    let read = move || handle.read(|view| changed(view, &owner));
+    let (tags, doubtful) = blocking(move || Ok(Priority::Background.run(read))).await??;
 
     for tags in tags.chunks(ALERTS_SETTLED_MAX) {
         let change =

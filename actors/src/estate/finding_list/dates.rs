@@ -1,6 +1,7 @@
 //! Copies the replicated first-seen times into a table.
 
 use super::asset::Asset;
+use super::probe::Probe;
 use super::record::{Record, State};
 use super::table::{FEW_ASSETS, Table};
 use crate::limits::{
@@ -362,10 +363,11 @@ fn date(
         by_number[*number as usize] = Some((asset, tracked(asset)));
     }
 
-    let numbers = &table.padded(numbers);
+    let probe = Probe::new(table, numbers);
     let now = shared.now();
     for position in positions {
-        if !table.entries[position].is_in_any(numbers) {
+        let present = probe.assets_with(&table.entries[position]);
+        if present.is_empty() {
             continue;
         }
 
@@ -375,7 +377,7 @@ fn date(
         let former_keys: OnceCell<Vec<FindingKey>> = OnceCell::new();
         let predecessors = OnceCell::new();
 
-        dates.set((&entry.copies[0] & numbers).into_iter().map(|number| {
+        dates.set(present.into_iter().map(|number| {
             let (asset, tracked) = by_number[number as usize].as_ref().expect("it is in `numbers`");
             let under = |key: FindingKey| {
                 let in_each = tracked.iter().filter_map(|all| {

@@ -49,6 +49,7 @@ mod open_name;
 mod overlay;
 mod paths;
 mod places;
+mod probe;
 mod query;
 mod rating;
 mod reader;

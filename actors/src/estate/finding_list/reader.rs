@@ -272,7 +272,14 @@ impl<'a> AssetReader<'a> {
         let cache: &'a Cache = self.cache;
         let scope: Numbers = assets.iter().map(|state| state.number).collect();
         let Some(highest) = scope.max() else { return Vec::new() };
-        let mut risks: Vec<AssetRisk> = vec![AssetRisk::default(); highest as usize + 1];
+
+        // An asset that is listed several times is counted at its last position.
+        let mut positions = vec![0; highest as usize + 1];
+        for (position, state) in assets.iter().enumerate() {
+            positions[state.number as usize] = position;
+        }
+
+        let mut risks = vec![AssetRisk::default(); assets.len()];
         let query = FindingQuery { findings, ..FindingQuery::default() };
         let selector = Selector::new(cache, &query, HashSet::new()).with_scope(scope);
 
@@ -280,7 +287,7 @@ impl<'a> AssetReader<'a> {
             let Candidate { entry, state, .. } = candidate;
             let overdue_before = selector.overdue_before(entry, *state);
             candidate.for_each_finding(|number, first_seen| {
-                let risk = &mut risks[number as usize];
+                let risk = &mut risks[positions[number as usize]];
                 risk.tally.add(&entry.rating, *state, 1, true);
                 if is_detailed {
                     risk.overdue_count += u64::from(first_seen < overdue_before);
@@ -288,6 +295,10 @@ impl<'a> AssetReader<'a> {
                 }
             });
         }
-        assets.iter().map(|state| risks[state.number as usize].clone()).collect()
+
+        for (position, state) in assets.iter().enumerate() {
+            risks[position] = risks[positions[state.number as usize]].clone();
+        }
+        risks
     }
 }

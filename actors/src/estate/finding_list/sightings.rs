@@ -5,6 +5,7 @@ use super::cache::Cache;
 use super::dates::FirstSeen;
 use super::entry::Entry;
 use super::overlay::Overlay;
+use super::probe::Probe;
 use super::record::State;
 use super::table::Table;
 use crate::limits::{GONE_SIGHTINGS_KEPT_MS, REPOSITORIES_PER_TURN, SIGHTINGS_PER_REPOSITORY_MAX};
@@ -252,13 +253,16 @@ fn occurrences<'a>(
         .map(|number| (number, (running.contains(number), indexes_of(number))))
         .collect();
 
-    let padded = table.padded(assets);
-    let is_present = |it: &&Entry| it.rating.state != State::Suppressed && it.is_in_any(&padded);
-
+    let probe = Probe::new(table, assets);
     let mut all: Vec<Vec<Occurrence<'a>>> = names.iter().map(|_| Vec::new()).collect();
-    for entry in table.entries.iter().filter(is_present) {
+    for entry in table.entries.iter().filter(|entry| entry.rating.state != State::Suppressed) {
+        let present = probe.assets_with(entry);
+        if present.is_empty() {
+            continue;
+        }
+
         let predecessors = Rc::default();
-        for asset in &entry.copies[0] & &padded {
+        for asset in present {
             let (is_running, indexes) = &places[&asset];
             let urgency = entry.record.urgency(*is_running);
 

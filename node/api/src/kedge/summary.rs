@@ -28,7 +28,7 @@ operations! {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(IntoParams))]
 pub struct ApproximateQuery {
-    /// In an account with more than 500 images, accept a result that is up to 2 minutes old.
+    /// In an account with more than 500 images, accept a result that is up to 2 minutes old, or none while it is computed.
     #[serde(default, deserialize_with = "flag")]
     pub approximate: Option<bool>,
 }

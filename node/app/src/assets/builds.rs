@@ -141,7 +141,10 @@ async fn preview_build_settings(
         let preview = preview(&context, &reader, &settings).await?;
         Ok((settings, preview))
     };
-    Ok(cx.assets.previews.get(&key, freshness, Box::pin(computation)).await?.1)
+    let ready = cx.assets.previews.get_if_ready(&key, freshness, Box::pin(computation)).await?;
+
+    let text = "the node is still computing the preview; try again shortly";
+    Ok(ready.ok_or_else(|| AppError::refused(409, "selection_incomplete", text))?.1)
 }
 
 type CachedPreview = (Settings, BuildPreview);

@@ -182,7 +182,9 @@ impl Listing {
         page.older_count = older.len() as u64;
         page.superseded_count = retired.len() as u64;
 
-        let repositories = repository_counts(&states, &retired);
+        let needs_repositories = self.by_repository || self.window.limit > 0;
+        let repositories =
+            if needs_repositories { repository_counts(&states, &retired) } else { HashMap::new() };
         page.row_count = if self.by_repository { repositories.len() } else { states.len() } as u64;
         page.base_images = base_images(&states);
 

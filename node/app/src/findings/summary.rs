@@ -95,7 +95,8 @@ async fn approximate_changes(
 
     let context = cx.clone();
     let computation = async move { Ok((revisions, total_changes(&context, &reader).await?)) };
-    Ok(cx.findings.weeks.get(&key, freshness, Box::pin(computation)).await?.1)
+    let ready = cx.findings.weeks.get_if_ready(&key, freshness, Box::pin(computation)).await?;
+    Ok(ready.and_then(|(_, changes)| changes))
 }
 
 /// The movements of the last seven days, or of as many as were recorded.
