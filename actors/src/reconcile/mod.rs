@@ -57,9 +57,10 @@ pub(crate) struct Progress {
     /// The last applied entry before the last scan that found nothing outdated.
     log_index: Option<u64>,
     paused_until: Option<Instant>,
-    /// The last complete scan that left a follower nothing to evaluate, with its
-    /// [`AccountInputs::shared_key`].
-    fruitless_scan: Option<(Instant, (String, u64))>,
+    /// The [`AccountInputs::shared_key`] of the last complete scan.
+    scanned_key: Option<(String, u64)>,
+    /// The time of the last scan, unless this node then evaluated an asset.
+    fruitless_at: Option<Instant>,
     /// The durations of the last two complete scans. One may include the end of a table's rebuild.
     scan_times: [Duration; 2],
     cost: Cost,
@@ -87,9 +88,10 @@ impl Progress {
     }
 
     /// A follower only helps with a large backlog, and each scan makes it update its findings table.
+    /// During an import, every scan is partial, and a job evaluates each new image.
     fn may_skip_as_follower(&self, shared_key: &(String, u64)) -> bool {
-        let last = self.fruitless_scan.as_ref();
-        last.is_some_and(|(at, key)| at.elapsed() < FOLLOWER_SCAN_INTERVAL && key == shared_key)
+        self.scanned_key.as_ref() == Some(shared_key)
+            && self.fruitless_at.is_some_and(|at| at.elapsed() < FOLLOWER_SCAN_INTERVAL)
     }
 
     fn scan_time(&self) -> Duration {
@@ -128,6 +130,8 @@ impl Reconciler {
         let count = take_turn(services, account, log_index, progress).await?;
         if count == 0 {
             progress.paused_until = Some(Instant::now() + pause);
+        } else {
+            progress.fruitless_at = None;
         }
         Ok(count)
     }
@@ -172,9 +176,10 @@ async fn take_turn(
     // A scan of a partial table mostly waits for matching, and a long pause would delay the verdicts.
     if !scan.is_partial {
         progress.scan_times = [started.elapsed(), progress.scan_times[0]];
+        progress.scanned_key = Some(shared_key);
     }
     progress.attempts = scan.attempts;
-    progress.fruitless_scan = (!scan.is_partial).then(|| (Instant::now(), shared_key));
+    progress.fruitless_at = Some(Instant::now());
 
     // A name that could not be read must not count as unused, which would close its alert.
     if share.is_leader && names.is_ok() {
@@ -198,8 +203,6 @@ async fn take_turn(
 
     let own = share.select(scan.outdated);
     if !own.is_empty() && !share.is_leader {
-        progress.fruitless_scan = None;
-
         // A node that lags behind would store verdicts for outdated inputs.
         services.shared.handle.confirm_read().await?;
     }
@@ -363,8 +366,11 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_follower_scans_again_after_the_interval_or_a_feed_update() {
         let key = |generation: &str| (generation.to_owned(), 7);
-        let fruitless_scan = Some((Instant::now(), key("first")));
-        let progress = Progress { fruitless_scan, ..Progress::default() };
+        let progress = Progress {
+            scanned_key: Some(key("first")),
+            fruitless_at: Some(Instant::now()),
+            ..Progress::default()
+        };
 
         assert!(progress.may_skip_as_follower(&key("first")));
         assert!(!progress.may_skip_as_follower(&key("second")));
