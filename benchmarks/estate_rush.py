@@ -58,7 +58,7 @@ IDLE_CORES_PER_ACCOUNT = 0.001
 IDLE_S = 3
 INCIDENT_POLL_S = 0.5
 # The numbers of images, nodes and accounts.
-PUBLISHED_SIZES = [(3_000, 1, 1), (30_000, 1, 1)]
+PUBLISHED_SIZES = [(3_000, 1, 1), (3_000, 3, 1), (3_000, 1, 100), (30_000, 1, 1)]
 
 
 def policy(vulnerability: str) -> dict[str, object]:
