@@ -13,12 +13,13 @@ use crate::images::results::result;
 use crate::limits::{CONFIRMED_VERDICTS_MAX, LARGE_VERDICT_BYTES};
 use crate::runtime::fault::Fault;
 use crate::runtime::shared::DocumentError;
+use crate::usage::mark_replaced_images;
 use futures::future::try_join_all;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::time::Timestamp;
 use kedge_assess::Name;
 use kedge_model::command::Command;
-use kedge_model::evaluation::Evaluation;
+use kedge_model::evaluation::{Action, Evaluation};
 use kedge_model::image::Image;
 use kedge_model::job::Job;
 use kedge_model::limits::IMAGE_TAGS_MAX;
@@ -121,8 +122,14 @@ impl Evaluator {
         Ok(())
     }
 
-    /// Stores the details of the verdicts that get a history entry.
-    async fn store_details(&self, verdicts: &mut [NewVerdict]) -> Result<(), Fault> {
+    /// Stores the details of the verdicts that get a history entry, and the marks that their alerts depend on.
+    async fn prepare(&self, verdicts: &mut [NewVerdict]) -> Result<(), Fault> {
+        let is_new_pass =
+            |verdict: &&NewVerdict| verdict.row.action != Action::Stop && verdict.is_changed();
+        let passing: Vec<&Evaluation> =
+            verdicts.iter().filter(is_new_pass).map(|verdict| &verdict.row).collect();
+        mark_replaced_images(&self.shared, &passing).await?;
+
         let changed = verdicts.iter_mut().filter(|it| it.is_changed() && !it.packed.is_empty());
         let mut details: Vec<_> = changed.map(|it| std::mem::take(&mut it.packed)).collect();
         details.sort_unstable();
@@ -146,7 +153,7 @@ impl Evaluator {
         } else if level < verdict::LEVEL {
             verdicts.retain(NewVerdict::is_changed);
         }
-        self.store_details(&mut verdicts).await?;
+        self.prepare(&mut verdicts).await?;
         self.count(&verdicts);
 
         let updates: Vec<_> = verdicts.into_iter().map(NewVerdict::into_update).collect();
@@ -184,7 +191,7 @@ impl Evaluator {
                 verdict.latest = None;
             }
         }
-        self.store_details(&mut verdicts).await?;
+        self.prepare(&mut verdicts).await?;
         self.count(&verdicts);
 
         let Job { id: job, epoch, .. } = *job;

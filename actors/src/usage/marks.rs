@@ -4,11 +4,14 @@ use super::{AssetsInUse, recent_since};
 use crate::runtime::fault::Fault;
 use crate::runtime::shared::{Shared, blocking};
 use kedge_artifact::digest::Digest;
+use kedge_model::evaluation::Evaluation;
 use kedge_model::limits::BUILDS_MARKED_MAX;
 use kedge_model::tokens::AccountName;
 use kedge_model::usage::{Change, LEVEL, UseMark};
-use kedge_state::{usage, version};
-use std::collections::HashMap;
+use kedge_state::row::StateError;
+use kedge_state::{alert, usage, version};
+use kedge_storage::kv::View;
+use std::collections::{BTreeSet, HashMap};
 
 /// Returns the number of changed marks.
 pub(crate) async fn update_marks(shared: &Shared, account: &AccountName) -> Result<u64, Fault> {
@@ -23,11 +26,7 @@ pub(crate) async fn update_marks(shared: &Shared, account: &AccountName) -> Resu
     let (changed, unused) = differences(stored, &AssetsInUse::read(shared, account).await?);
 
     // Add before removing, so that a rollout never leaves a workload without an image in use.
-    for marks in changed.chunks(BUILDS_MARKED_MAX) {
-        shared
-            .propose(Change::Mark { account: account.clone(), marks: marks.to_vec() }.into())
-            .await?;
-    }
+    store(shared, account, &changed).await?;
     for assets in unused.chunks(BUILDS_MARKED_MAX) {
         let change = Change::Unmark { account: account.clone(), assets: assets.to_vec() };
         shared.propose(change.into()).await?;
@@ -35,6 +34,50 @@ pub(crate) async fn update_marks(shared: &Shared, account: &AccountName) -> Resu
 
     forget_old_admissions(shared, account).await?;
     Ok((changed.len() + unused.len()) as u64)
+}
+
+/// Marks the images in use whose alerts these passing verdicts of newer images would close. [`update_marks`]
+/// can be a minute behind the reports, and the alert would be announced as fixed in that time. All verdicts
+/// belong to one account.
+pub(crate) async fn mark_replaced_images(
+    shared: &Shared,
+    passing: &[&Evaluation],
+) -> Result<(), Fault> {
+    let Some(Evaluation { account, .. }) = passing.first() else { return Ok(()) };
+
+    let unmarked = shared.handle.read(|view| unmarked_predecessors(view, passing))?;
+    if unmarked.is_empty() || shared.handle.read(version::level)? < LEVEL {
+        return Ok(());
+    }
+
+    let in_use = AssetsInUse::read(shared, account).await?;
+    let mark = |asset| Some(UseMark { asset, reason: in_use.reason(&asset)?.clone() });
+    let marks: Vec<UseMark> = unmarked.into_iter().filter_map(mark).collect();
+    store(shared, account, &marks).await
+}
+
+fn unmarked_predecessors(
+    view: &dyn View,
+    passing: &[&Evaluation],
+) -> Result<BTreeSet<Digest>, StateError> {
+    let mut unmarked = BTreeSet::new();
+    for Evaluation { account, digest, tag, policy, .. } in passing {
+        if let Some(alert) = alert::of_tag(view, account, tag, policy)?
+            && alert.digest != *digest
+            && usage::reason(view, account, &alert.digest)?.is_none()
+        {
+            unmarked.insert(alert.digest);
+        }
+    }
+    Ok(unmarked)
+}
+
+async fn store(shared: &Shared, account: &AccountName, marks: &[UseMark]) -> Result<(), Fault> {
+    for batch in marks.chunks(BUILDS_MARKED_MAX) {
+        let change = Change::Mark { account: account.clone(), marks: batch.to_vec() };
+        shared.propose(change.into()).await?;
+    }
+    Ok(())
 }
 
 /// Returns the marks to store, and the assets that are no longer in use.

@@ -13,7 +13,7 @@ mod releases;
 mod workloads;
 
 pub use admitted::AdmittedImage;
-pub(crate) use marks::update_marks;
+pub(crate) use marks::{mark_replaced_images, update_marks};
 pub(crate) use names::NameReader;
 pub(crate) use releases::repositories_of_missing_releases;
 pub use releases::{SupportedRelease, covering_pins, supported_releases, version_assets};

@@ -210,7 +210,12 @@ fn passing_reason(
 }
 
 /// Returns the alert that is stored under a tag, whether it is open or a user closed it.
-fn of_tag(view: &dyn View, account: &AccountName, tag: &str, policy: &str) -> Read<Option<Alert>> {
+pub fn of_tag(
+    view: &dyn View,
+    account: &AccountName,
+    tag: &str,
+    policy: &str,
+) -> Read<Option<Alert>> {
     match row::counter(view, at::alert_of(account, tag, policy))? {
         0 => Ok(None),
         number => numbered(view, account, number),

@@ -156,6 +156,22 @@ async fn a_declared_image_keeps_the_alert_of_the_tag_in_its_template() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_fix_that_is_pushed_right_after_a_deployment_closes_no_alert() {
+    let fixture = Fixture::start().await;
+    let old = fixture.add_build("shop/app", &["live"], &[DJANGO]).await;
+    fixture.expect_alerts(&[&old]).await;
+
+    fixture.report_running("prod", "shop", &[&old]).await;
+    let fixed = fixture.add_build("shop/app", &["live"], &[FIXED_DJANGO]).await;
+    let tag = format!("{}/shop/app:live", fixture.registry.host());
+    get(&fixture.node.admin, &format!("/v2/images/{fixed}/check?tag={tag}")).await;
+
+    fixture.expect_alerts(&[&old]).await;
+    let closed = get(&fixture.node.admin, "/kedge/v1/alerts?state=closed").await;
+    assert_eq!(closed["alerts"], json!([]));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_alert_of_a_moved_tag_follows_a_rollback_and_the_next_deployment() {
     let fixture = Fixture::start().await;
     let old = fixture.add_build("shop/app", &["live"], &[DJANGO]).await;
