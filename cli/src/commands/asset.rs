@@ -92,6 +92,7 @@ async fn list(session: &Session, args: ListArgs) -> Result<(), Failure> {
         let count = all.superseded_count;
         session.ui.note(&format!("retired builds among them: {count} (--assets superseded)"));
     }
+    note_outdated(&mut all.warnings, all.verdicts_outdated);
     report(session.ui, all.rows.len(), all.row_count, &all.warnings);
     Ok(())
 }
@@ -103,6 +104,12 @@ pub(super) fn note_change(warnings: &mut Vec<String>, has_changed: bool) {
     if has_changed && warnings.iter().all(|known| known != text) {
         warnings.push(text.to_owned());
     }
+}
+
+pub(super) fn note_outdated(warnings: &mut Vec<String>, are_outdated: bool) {
+    let text =
+        "verdicts are being re-evaluated after a change, so more may be blocked; try again shortly";
+    warnings.extend(are_outdated.then(|| text.to_owned()));
 }
 
 pub(super) fn report(ui: Ui, shown: usize, row_count: u64, warnings: &[String]) {

@@ -85,6 +85,7 @@ pub(crate) async fn run(session: &Session, command: WorkloadCommand) -> Result<E
         all.rows.extend(page.rows);
     }
     output.list_in(session.out, "WorkloadList", &all, &all.rows, &columns())?;
+    asset::note_outdated(&mut all.warnings, all.verdicts_outdated);
     asset::report(session.ui, all.rows.len(), all.row_count, &all.warnings);
     Ok(Exit::Ok)
 }

@@ -167,7 +167,9 @@ pub const QUORUM_BACKOFF_MIN: Duration = Duration::from_millis(10);
 pub const QUORUM_BACKOFF_MAX: Duration = Duration::from_millis(200);
 /// Maximum lag behind the commit index for a ready node: more than the entries in flight.
 pub const READY_LAG_ENTRIES: u64 = 2_000;
-/// How long a stopping node waits for a load balancer's next readiness probe.
+/// How long `/readyz?stale=ok` passes without a quorum. It bounds the age of the data behind an admission.
+pub const STALE_READINESS_MAX: Duration = Duration::from_secs(3_600);
+/// How long a stopping node keeps serving, while load balancers remove it.
 pub const DRAIN_WAIT: Duration = Duration::from_secs(5);
 /// A stopping node waits only if it was probed within this time.
 pub const READINESS_PROBE_AGE_MAX: Duration = Duration::from_secs(30);
@@ -298,6 +300,9 @@ pub const RUNNING_COUNTS_TTL: Duration = Duration::from_secs(5);
 pub const RUNNING_COUNTS_EXACT_MAX: usize = 1_000;
 /// Accounts whose running containers, unfinished jobs and approximate results are cached.
 pub const ACCOUNTS_COUNTED_MAX: usize = 1_000;
+/// Passing verdicts that a list compares with their inputs. A change to 5% of them is found 99 times in 100.
+pub const PASSING_VERDICTS_SAMPLED: usize = 100;
+
 /// Up to this many images, a result is exact even if the caller accepts an approximate one.
 pub const EXACT_IMAGES_MAX: u64 = 500;
 /// An approximate result is replaced after this multiple of its computing time, but no sooner than the

@@ -6,7 +6,8 @@ use crate::frame::anchore_errors::error_body;
 use crate::frame::errors::app_failure;
 use crate::frame::harbor::while_starting;
 use axum::extract::Request;
-use axum::http::StatusCode;
+use axum::http::header::{ACCEPT, REFRESH, RETRY_AFTER};
+use axum::http::{Method, StatusCode};
 use axum::response::{IntoResponse, Response};
 use kedge_api::routes::{Probe, all};
 use kedge_app::error::{AppError, Outage};
@@ -38,10 +39,16 @@ impl Starting {
                 if let Some(later) = while_starting(path) {
                     return later;
                 }
+                let message = format!("the node is starting: {what}");
+                if is_page(request) {
+                    let headers = [(REFRESH, "2"), (RETRY_AFTER, "1")];
+                    return (StatusCode::SERVICE_UNAVAILABLE, headers, message).into_response();
+                }
+
                 let outage = Outage {
                     status: StatusCode::SERVICE_UNAVAILABLE.as_u16(),
                     code: "starting",
-                    message: format!("the node is starting: {what}"),
+                    message,
                     retry_after_s: 1,
                     leader: None,
                     leader_url: None,
@@ -50,6 +57,16 @@ impl Starting {
             }
         }
     }
+}
+
+/// Returns true for a browser's request for a page, which can reload itself.
+fn is_page<B>(request: &Request<B>) -> bool {
+    let accepted = request.headers().get(ACCEPT).and_then(|value| value.to_str().ok());
+    let is_console = request.uri().path() == "/" || request.uri().path().starts_with("/console");
+
+    is_console
+        && request.method() == Method::GET
+        && accepted.is_some_and(|types| types.contains("text/html"))
 }
 
 #[cfg(test)]
@@ -72,5 +89,14 @@ mod tests {
         assert_eq!(status("/api/v1/metadata"), 200, "else Harbor leaves out what is pushed");
         let refused = starting.answer(&Request::get("/v2/images").body(()).unwrap());
         assert_eq!(refused.headers()["retry-after"], "1");
+    }
+
+    #[test]
+    fn a_browser_gets_text_that_reloads() {
+        let request = Request::get("/console/").header(ACCEPT, "text/html").body(()).unwrap();
+        let response = Starting::default().answer(&request);
+
+        assert_eq!(response.headers()["content-type"], "text/plain; charset=utf-8");
+        assert_eq!(response.headers()["refresh"], "2");
     }
 }

@@ -53,7 +53,7 @@ operations! {
     Livez: GET "/livez", Open => Raw,
         .produces("text/plain").probe(Probe::Liveness).alias("/healthz");
 
-    /// Check readiness; add ?verbose for details
+    /// Check readiness; add ?verbose for details, or ?stale=ok to allow a recently lost quorum
     Readyz: GET "/readyz", Open => Raw,
         .produces("text/plain").probe(Probe::Readiness).limit(ConcurrencyLimit::Monitoring);
 

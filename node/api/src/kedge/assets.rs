@@ -123,6 +123,10 @@ pub struct AssetPage {
     pub kinds: KindTotals,
     /// The assets that match all filters except `verdict`, by verdict.
     pub verdicts: VerdictTotals,
+    /// True if passing verdicts await a re-evaluation, so that `verdicts` and the filter `verdict` may omit
+    /// blocked assets. It is based on up to 100 of those verdicts.
+    #[serde(default)]
+    pub verdicts_outdated: bool,
     /// Number of older digests and versions that `assets=all` adds. The filters `verdict`, `status`
     /// and `exploited` do not apply to this number.
     pub older_count: u64,
@@ -197,6 +201,9 @@ pub struct AssetRow {
     /// Number of superseded or inactive builds in the repository that the filters omit.
     #[serde(default)]
     pub repository_superseded_count: u64,
+    /// True if any matching asset of the repository is running.
+    #[serde(default)]
+    pub repository_running: bool,
     /// True if a newer analyzer may find more packages.
     pub outdated: bool,
     #[cfg_attr(test, schema(inline))]

@@ -81,6 +81,10 @@ pub struct WorkloadPage {
     pub next_offset: Option<u64>,
     /// The workloads that match all filters except `verdict`, by verdict.
     pub verdicts: VerdictTotals,
+    /// True if passing verdicts await a re-evaluation, so that `verdicts` and the filter `verdict` may omit
+    /// blocked workloads. It is based on up to 100 of those verdicts.
+    #[serde(default)]
+    pub verdicts_outdated: bool,
     /// The clusters that have reported, sorted by name. Their counts include the workloads that
     /// match all filters except `cluster` and `verdict`.
     pub clusters: Vec<ClusterSummary>,

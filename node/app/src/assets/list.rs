@@ -1,6 +1,7 @@
 //! The list of images, sources and uploaded SBOMs. It counts with the table of findings, so each
 //! count equals the length of a list of findings.
 
+use super::passing::PassingSample;
 use super::window::Window;
 use crate::Context;
 use crate::error::AppError;
@@ -119,10 +120,11 @@ async fn list_assets(
     let rules = current.as_ref().map(AccountInputs::fingerprint_rules);
     let filter = listing.assets.clone();
     let answer = move |reader: &AssetReader<'_>| listing.answer(reader, rules.as_ref());
-    let (mut page, snapshots) =
+    let (mut page, snapshots, passing) =
         cx.system().estate().read_assets(&caller.account, filter, answer).await?;
 
     if let Some(current) = current {
+        page.verdicts_outdated = passing.is_outdated(evaluator, &current).await;
         for (row, snapshot) in page.rows.iter_mut().zip(&snapshots) {
             let names = snapshot.asset.verdict_names();
             row.verdict_outdated = evaluator.is_outdated(&current, snapshot, &names).await;
@@ -152,7 +154,7 @@ impl Listing {
         &self,
         reader: &AssetReader<'_>,
         rules: Option<&FingerprintRules>,
-    ) -> (AssetPage, Vec<AssetSnapshot>) {
+    ) -> (AssetPage, Vec<AssetSnapshot>, PassingSample) {
         let mut states = reader.assets();
         states.retain(|it| self.matches(it.asset) && self.status.is_none_or(|s| s == status(it)));
         if let Some(exploited) = self.exploited {
@@ -160,6 +162,8 @@ impl Listing {
             let mut tallies = reader.tallies(&states, only_exploited()).into_iter();
             states.retain(|_| tallies.next().is_some_and(|it| (it.total() > 0) == exploited));
         }
+
+        let passing = PassingSample::take(reader, &states, rules);
         let mut page = AssetPage { warnings: warnings(reader), ..AssetPage::default() };
         states.retain(|state| {
             let (own, has_kind) = (verdict(state), self.has_kind(state.brief));
@@ -183,8 +187,11 @@ impl Listing {
         page.superseded_count = retired.len() as u64;
 
         let needs_repositories = self.by_repository || self.window.limit > 0;
-        let repositories =
-            if needs_repositories { repository_counts(&states, &retired) } else { HashMap::new() };
+        let repositories = if needs_repositories {
+            self.repository_counts(&states, &retired)
+        } else {
+            HashMap::new()
+        };
         page.row_count = if self.by_repository { repositories.len() } else { states.len() } as u64;
         page.base_images = base_images(&states);
 
@@ -199,11 +206,30 @@ impl Listing {
             page.next_offset = next_offset;
             snapshots.extend(rules.into_iter().flat_map(|rules| reader.snapshots(&states, rules)));
         }
-        (page, snapshots)
+        (page, snapshots, passing)
     }
 
     fn containers(&self, asset: &Asset) -> u64 {
         self.assets.containers.get(&asset.digest).copied().unwrap_or(0)
+    }
+
+    /// Returns the counts of the repositories with a matching asset, by [`AssetBrief::repository`].
+    fn repository_counts(
+        &self,
+        states: &[AssetState<'_>],
+        retired: &[AssetBrief],
+    ) -> HashMap<u64, RepositoryCounts> {
+        let mut counts: HashMap<u64, RepositoryCounts> = HashMap::with_capacity(states.len());
+        for state in states {
+            let repository = counts.entry(state.brief.repository).or_default();
+            repository.matching += 1;
+            repository.is_running = repository.is_running || self.containers(state.asset) > 0;
+        }
+
+        for brief in retired {
+            counts.entry(brief.repository).and_modify(|repository| repository.retired += 1);
+        }
+        counts
     }
 
     fn sorted<'a>(
@@ -264,8 +290,9 @@ impl Listing {
             inactive: asset.is_inactive && containers == 0,
             in_use: asset.is_in_use || containers > 0,
             repository: asset.repository().to_owned(),
-            repository_asset_count: counts.0,
-            repository_superseded_count: counts.1,
+            repository_asset_count: counts.matching,
+            repository_superseded_count: counts.retired,
+            repository_running: counts.is_running,
             outdated: asset.is_outdated,
             verdict: verdict(state),
             verdict_name: asset.verdict().map(|verdict| verdict.name.clone()),
@@ -299,22 +326,12 @@ fn first_of_each_repository<'a>(
     firsts.into_values().collect()
 }
 
-/// The numbers of matching assets and of omitted retired builds.
-type RepositoryCounts = (u64, u64);
-
-/// Returns the counts of the repositories with a matching asset, by [`AssetBrief::repository`].
-fn repository_counts(
-    states: &[AssetState<'_>],
-    retired: &[AssetBrief],
-) -> HashMap<u64, RepositoryCounts> {
-    let mut counts: HashMap<u64, RepositoryCounts> = HashMap::with_capacity(states.len());
-    for state in states {
-        counts.entry(state.brief.repository).or_default().0 += 1;
-    }
-    for brief in retired {
-        counts.entry(brief.repository).and_modify(|(_, count)| *count += 1);
-    }
-    counts
+#[derive(Clone, Copy, Default)]
+struct RepositoryCounts {
+    matching: u64,
+    /// The retired builds that the filters omit.
+    retired: u64,
+    is_running: bool,
 }
 
 /// Sorts by the name without its host, which the console shows first.

@@ -9,6 +9,7 @@ mod imports;
 mod lifecycle;
 pub(crate) mod list;
 mod packages;
+pub(crate) mod passing;
 mod pushes;
 mod registries;
 mod relationships;

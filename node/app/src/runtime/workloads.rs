@@ -6,6 +6,7 @@ use super::inventory::running::placement_warning;
 use crate::Context;
 use crate::access::team_limits::intersect;
 use crate::assets::list::{self as assets, Rank, lowercase};
+use crate::assets::passing::PassingSample;
 use crate::assets::window::Window;
 use crate::error::AppError;
 use crate::findings::list::to_finding_counts;
@@ -141,10 +142,11 @@ async fn list_workloads(
     let current = evaluator.account_inputs(&caller.account).await?;
     let rules = current.as_ref().map(AccountInputs::fingerprint_rules);
     let answer = move |reader: &AssetReader<'_>| listing.answer(reader, rules.as_ref());
-    let (mut page, checks) =
+    let (mut page, checks, passing) =
         cx.system().estate().read_assets(&caller.account, filter, answer).await?;
 
     if let Some(current) = current {
+        page.verdicts_outdated = passing.is_outdated(evaluator, &current).await;
         let images = page.rows.iter_mut().flat_map(|row| &mut row.images);
         for (image, (snapshot, names)) in images.filter(|it| it.id.is_some()).zip(&checks) {
             image.verdict_outdated = evaluator.is_outdated(&current, snapshot, names).await;
@@ -192,7 +194,7 @@ impl Listing {
         &self,
         reader: &AssetReader<'_>,
         rules: Option<&FingerprintRules>,
-    ) -> (WorkloadPage, VerdictChecks) {
+    ) -> (WorkloadPage, VerdictChecks, PassingSample) {
         let states = reader.assets();
         let mut entries = self.entries(&states);
         let visible: BTreeSet<&str> = entries.iter().map(|it| &*it.workload.cluster).collect();
@@ -222,7 +224,7 @@ impl Listing {
                 checks = verdict_checks(reader, &states, &entries, rules);
             }
         }
-        (page, checks)
+        (page, checks, PassingSample::take(reader, &states, rules))
     }
 
     fn entries(&self, states: &[AssetState<'_>]) -> Vec<Entry<'_>> {

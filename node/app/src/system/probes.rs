@@ -1,37 +1,39 @@
-//! Graceful shutdown. A load balancer must see a failed readiness probe before the node closes its
-//! connections.
+//! The history of the readiness probes. It decides how long a node keeps serving after it has lost its
+//! quorum, and after a signal to stop.
 
 use crate::Context;
-use crate::limits::{DRAIN_WAIT, READINESS_PROBE_AGE_MAX};
+use crate::limits::{DRAIN_WAIT, READINESS_PROBE_AGE_MAX, STALE_READINESS_MAX};
 use parking_lot::Mutex;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
-use tokio::sync::Notify;
 use tokio::time::Instant;
 
 #[derive(Debug, Default)]
 pub(crate) struct Probes {
     last_probe_at: Mutex<Option<Instant>>,
-    failed: Notify,
+    last_quorum_at: Mutex<Option<Instant>>,
 }
 
 impl Probes {
-    pub(crate) fn record(&self, ready: bool) {
-        *self.last_probe_at.lock() = Some(Instant::now());
-        if !ready {
-            // Stores no permit: a probe that failed during startup must not end a later wait.
-            self.failed.notify_waiters();
+    pub(crate) fn record(&self, has_quorum: bool) {
+        let now = Some(Instant::now());
+        *self.last_probe_at.lock() = now;
+
+        if has_quorum {
+            *self.last_quorum_at.lock() = now;
         }
     }
 
-    /// Waits up to `timeout` for a failed probe. Returns immediately if there was no recent probe.
-    async fn wait_for_failure(&self, timeout: Duration) {
+    /// A node that has had no quorum since its start may be arbitrarily far behind.
+    pub(crate) fn had_quorum_recently(&self) -> bool {
+        self.last_quorum_at.lock().is_some_and(|at| at.elapsed() < STALE_READINESS_MAX)
+    }
+
+    /// A node without a recent probe is not behind a load balancer.
+    fn drain_time(&self) -> Duration {
         let last = *self.last_probe_at.lock();
-        if last.is_none_or(|last| last.elapsed() > READINESS_PROBE_AGE_MAX) {
-            return;
-        }
-        // The shutdown continues after a timeout too.
-        let _ = tokio::time::timeout(timeout, self.failed.notified()).await;
+        let is_probed = last.is_some_and(|at| at.elapsed() <= READINESS_PROBE_AGE_MAX);
+        if is_probed { DRAIN_WAIT } else { Duration::ZERO }
     }
 }
 
@@ -41,9 +43,10 @@ pub fn drain(cx: &Context) {
     cx.activity.wake_streams();
 }
 
-/// After [`drain`], waits briefly until a load balancer has seen a failed readiness probe.
+/// After [`drain`], waits until load balancers have stopped sending requests. That takes a few seconds,
+/// also after a failed probe.
 pub async fn drained(cx: &Context) {
-    cx.monitoring.probes.wait_for_failure(DRAIN_WAIT).await;
+    tokio::time::sleep(cx.monitoring.probes.drain_time()).await;
     cx.runtime.stop().await;
 }
 
@@ -56,35 +59,29 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn does_not_wait_without_a_recent_probe() {
-        let (probes, start) = (Probes::default(), Instant::now());
-        probes.wait_for_failure(Duration::from_secs(5)).await;
-        probes.record(true);
+    async fn only_a_node_with_a_recent_probe_drains() {
+        let probes = Probes::default();
+        assert_eq!(probes.drain_time(), Duration::ZERO);
+
+        probes.record(false);
+        assert_eq!(probes.drain_time(), DRAIN_WAIT);
+
         tokio::time::advance(READINESS_PROBE_AGE_MAX * 2).await;
-        let later = Instant::now();
-        probes.wait_for_failure(Duration::from_secs(5)).await;
-        assert_eq!(
-            (start.elapsed(), later.elapsed()),
-            (READINESS_PROBE_AGE_MAX * 2, Duration::ZERO)
-        );
+        assert_eq!(probes.drain_time(), Duration::ZERO);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn waits_for_a_failed_probe_or_the_timeout() {
+    async fn a_lost_quorum_counts_for_a_limited_time() {
         let probes = Probes::default();
-        // A failure before the wait does not count.
         probes.record(false);
+        assert!(!probes.had_quorum_recently());
+
         probes.record(true);
-        let start = Instant::now();
-        let waiter = probes.wait_for_failure(Duration::from_secs(5));
-        let prober = async {
-            tokio::time::sleep(Duration::from_secs(2)).await;
-            probes.record(false);
-        };
-        tokio::join!(waiter, prober);
-        assert_eq!(start.elapsed(), Duration::from_secs(2));
-        probes.record(true);
-        probes.wait_for_failure(Duration::from_secs(5)).await;
-        assert_eq!(start.elapsed(), Duration::from_secs(7));
+        tokio::time::advance(STALE_READINESS_MAX / 2).await;
+        probes.record(false);
+        assert!(probes.had_quorum_recently());
+
+        tokio::time::advance(STALE_READINESS_MAX / 2).await;
+        assert!(!probes.had_quorum_recently());
     }
 }

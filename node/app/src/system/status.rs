@@ -34,6 +34,9 @@ pub type ConsensusMetrics = kedge_cluster::Metrics;
 pub use kedge_cluster::blobs::BlobStatus;
 pub use kedge_cluster::status::{ClusterStatus, LaneNumbers};
 
+const LEADER_CHECK: &str = "leader";
+const QUORUM_CHECK: &str = "quorum";
+
 /// The database schema version. The API contract requires digits.
 const DB_VERSION: &str = "5210";
 
@@ -147,8 +150,8 @@ fn readiness(cx: &Context) -> Vec<Check> {
     let check = |name, ok, text| Check { name, ok, text };
     vec![
         check("store", state.is_ok(), store),
-        check("leader", quorum.is_led, leader),
-        check("quorum", quorum.is_there(), voters),
+        check(LEADER_CHECK, quorum.is_led, leader),
+        check(QUORUM_CHECK, quorum.is_there(), voters),
         check("cluster", other_cluster.is_none(), other_cluster.unwrap_or_default()),
         check("applied", lag <= READY_LAG_ENTRIES, format!("{lag} entries behind")),
         check("log_disk", !metrics.is_disk_hung, hung.to_owned()),
@@ -323,7 +326,14 @@ async fn health_ready(
 }
 
 async fn readyz(cx: &Context, request: Request, _: Readyz) -> Result<Response, AppError> {
-    Ok(probe(cx, &readiness(cx), request.uri.query()))
+    let query = request.uri.query();
+    let allows_stale = query.is_some_and(|query| query.split('&').any(|pair| pair == "stale=ok"));
+
+    let mut checks = readiness(cx);
+    if allows_stale && cx.monitoring.probes.had_quorum_recently() {
+        checks.retain(|check| check.ok || ![LEADER_CHECK, QUORUM_CHECK].contains(&check.name));
+    }
+    Ok(probe(cx, &checks, query))
 }
 
 async fn readyz_write(
@@ -334,10 +344,12 @@ async fn readyz_write(
     Ok(probe(cx, &write_readiness(cx), request.uri.query()))
 }
 
-/// Records a readiness probe for the graceful shutdown and returns the probe's response.
+/// Records a readiness probe and returns its response.
 fn probe(cx: &Context, checks: &[Check], query: Option<&str>) -> Response {
     let ready = checks.iter().all(|check| check.ok);
-    cx.monitoring.probes.record(ready);
+    let quorum = cx.handle().quorum();
+    cx.monitoring.probes.record(quorum.is_led && quorum.is_there());
+
     let status = if ready { 200 } else { 503 };
     let mut text = String::new();
     if query.is_some_and(|query| query.split('&').any(is_verbose)) {

@@ -210,6 +210,7 @@ async fn changes_reach_current_verdicts_and_mark_older_ones_as_outdated() {
     fixture.wait_for_verdicts().await;
     assert_eq!(row(&newer).await, ("stop".to_owned(), false));
     assert_eq!(row(&older).await, ("warn".to_owned(), true));
+    assert_eq!(get(admin, "/kedge/v1/assets?assets=all").await["verdicts_outdated"], false);
 
     get(admin, &format!("/v2/images/{older}/check?tag={older}")).await;
     assert_eq!(row(&older).await, ("stop".to_owned(), false));

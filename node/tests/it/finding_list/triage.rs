@@ -96,6 +96,9 @@ async fn a_decision_changes_the_stored_verdict() {
     fixture.decide(&accept("", "repository")).await;
     admin.until(path, |page| !is_blocked(page)).await;
     delete(admin, &format!("{DECISIONS}/1")).await;
+
+    let blocked = get(admin, "/kedge/v1/assets?verdict=stop").await;
+    assert!(blocked["row_count"] == 1 || blocked["verdicts_outdated"] == true, "{blocked}");
     admin.until(path, is_blocked).await;
 }
 
