@@ -125,7 +125,7 @@ impl From<SpecError> for Failure {
     fn from(error: SpecError) -> Self {
         let exit = match &error {
             SpecError::Missing(_) => Exit::NotFound,
-            SpecError::Empty(_) | SpecError::Engine(_) | SpecError::Scheme(_) => Exit::Usage,
+            SpecError::Empty(_) | SpecError::Scheme(_) => Exit::Usage,
             SpecError::Reference { .. } => Exit::Usage,
             SpecError::File { .. } => Exit::Error,
         };

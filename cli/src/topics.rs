@@ -56,6 +56,7 @@ Targets of 'scan' and 'sbom generate':
   registry:REF           image in a registry, even if a file with that name exists
   docker:NAME            image in the local Docker daemon, by name or ID
   podman:NAME            image in local Podman, by name or ID
+  containerd:NAME        image in local containerd, read with ctr
   docker-archive:FILE    output of 'docker save' or 'podman save'; FILE:NAME selects one image
   oci-archive:FILE       OCI layout in a tar archive; FILE:NAME selects one image
   oci:DIR, oci-dir:DIR   OCI layout in a directory; DIR:NAME selects one image

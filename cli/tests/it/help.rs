@@ -51,7 +51,6 @@ fn a_wrong_command_line_is_64_and_never_2() {
         &["scan", "x", "-o", "tabel"],
         &["scan", "x", "--max-db-age", "soon"],
         &["scan", "x", "--platform", "linux"],
-        &["scan", "containerd:alpine"],
         &["scan", "Bad Reference"],
         &["help", "nothing"],
         &["image", "delete"],

@@ -177,3 +177,20 @@ fn podman_needs_no_service() {
     home.ok(&["scan", "podman:app:1"]);
     assert_eq!(arguments(&home), "--remote image save -- app:1");
 }
+
+#[test]
+fn containerd_is_read_by_the_complete_name() {
+    let home = home_with_daemon("other", 404);
+    install(&home, "ctr", "/bin/cat app.tar");
+
+    home.ok(&["scan", "containerd:app"]);
+    assert_eq!(arguments(&home), "images export -- - docker.io/library/app:latest");
+
+    install(
+        &home,
+        "ctr",
+        r#"echo 'ctr: image "docker.io/library/app:latest": not found' >&2; exit 1"#,
+    );
+    let run = home.run(&["scan", "containerd:app"]);
+    assert!(run.stderr.contains("CONTAINERD_NAMESPACE=k8s.io"), "{run:?}");
+}

@@ -34,7 +34,7 @@ pub enum TargetSpec {
     Directory(PathBuf),
     /// `file:PATH`: one file.
     File(PathBuf),
-    /// `docker:NAME`, `podman:NAME`: an image in a local container engine.
+    /// `docker:NAME`, `podman:NAME`, `containerd:NAME`: an image in a local container engine.
     Engine {
         engine: Engine,
         /// Name or ID of the image in the engine.
@@ -50,12 +50,6 @@ pub enum SpecError {
     /// Nothing after the scheme, or nothing at all.
     #[error("the target '{0}' is empty")]
     Empty(String),
-    /// A container engine that is not supported.
-    #[error(
-        "the container engine '{0}:' is not supported; save the image to an archive or push it \
-         to a registry"
-    )]
-    Engine(String),
     /// A scheme that does not refer to scannable content, such as `sbom:`.
     #[error("'{0}:' targets are not supported here")]
     Scheme(String),
@@ -120,7 +114,7 @@ impl TargetSpec {
             "docker" => Ok(Self::Engine { engine: Engine::Docker, name: rest.to_owned() }),
             "podman" => Ok(Self::Engine { engine: Engine::Podman, name: rest.to_owned() }),
             "git" | "repo" => Ok(Self::Git(git_place(rest))),
-            "containerd" => Err(SpecError::Engine(scheme.to_owned())),
+            "containerd" => Ok(Self::Engine { engine: Engine::Containerd, name: rest.to_owned() }),
             _ => Err(SpecError::Scheme(scheme.to_owned())),
         }
     }
@@ -244,6 +238,7 @@ mod tests {
         check(&format!("file:{root}/plain.txt"), &format!("file:{root}/plain.txt"));
         check("docker:team/app:1", "docker:team/app:1");
         check("podman:app", "podman:app");
+        check("containerd:app", "containerd:app");
         check("docker-archive:-", "docker-archive:-");
         check("oci-archive:-:v1", "oci-archive:-:v1");
         check("git:https://h.example/x.git#v1", "git:https://h.example/x.git#v1");
@@ -261,7 +256,6 @@ mod tests {
         };
         check("", "is empty");
         check("dir:", "is empty");
-        check("containerd:alpine", "container engine");
         check("sbom:x.json", "not supported here");
         check("./gone", "does not exist");
         check("oci:/gone/layout:v1", "does not exist");

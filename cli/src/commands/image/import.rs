@@ -22,7 +22,7 @@ use std::time::Duration;
 
 /// Schemes that `--from` accepts without an image name. The name of the image being added is then
 /// used.
-const PLACES: [&str; 3] = ["docker", "podman", "registry"];
+const PLACES: [&str; 4] = ["docker", "podman", "containerd", "registry"];
 
 /// Returns the target to read: `docker` alone means the image of the same name in Docker.
 pub(super) fn place(from: &str, image: &str) -> String {

@@ -3,7 +3,8 @@
 //! Docker and Podman both serve the Docker Engine API on a Unix socket, and `GET
 //! /images/{name}/get` returns the output of `docker save`. Requests use HTTP/1.0, so that the body
 //! is not chunked and ends with the connection. `selection` finds the engine that the user's own
-//! commands reach, and `command` runs the engine's client if that engine has no local socket.
+//! commands reach, and `command` runs the engine's client if that engine has no local socket. containerd
+//! has another API, so it is always read through its client.
 
 mod command;
 pub(super) mod selection;
@@ -25,6 +26,7 @@ use std::sync::Arc;
 pub enum Engine {
     Docker,
     Podman,
+    Containerd,
 }
 
 impl Engine {
@@ -34,6 +36,15 @@ impl Engine {
         match self {
             Self::Docker => "docker",
             Self::Podman => "podman",
+            Self::Containerd => "containerd",
+        }
+    }
+
+    /// Returns the engine's command-line client.
+    const fn program(self) -> &'static str {
+        match self {
+            Self::Docker | Self::Podman => self.as_str(),
+            Self::Containerd => "ctr",
         }
     }
 
@@ -44,6 +55,7 @@ impl Engine {
             Self::Docker if cfg!(windows) => r"\\.\pipe\docker_engine",
             Self::Docker => "/var/run/docker.sock",
             Self::Podman => "/run/podman/podman.sock",
+            Self::Containerd => "/run/containerd/containerd.sock",
         })
     }
 }
@@ -80,7 +92,7 @@ fn export(
     };
 
     match (
-        command::run(engine, &address, "save", name),
+        command::save(engine, &address, name),
         sockets.iter().find(|path| os::socket_exists(path)),
     ) {
         (Ok(archive), _) => Ok(Box::new(archive)),
@@ -95,11 +107,13 @@ fn export(
 }
 
 fn not_found(engine: Engine, name: &str, place: &Path) -> TargetError {
-    TargetError::ImageNotFound {
-        path: place.to_owned(),
-        wanted: name.to_owned(),
-        available: format!("see `{engine} images`"),
-    }
+    let available = match engine {
+        Engine::Docker | Engine::Podman => format!("see `{engine} images`"),
+        Engine::Containerd => {
+            "see `ctr images list`; for Kubernetes, set CONTAINERD_NAMESPACE=k8s.io".to_owned()
+        }
+    };
+    TargetError::ImageNotFound { path: place.to_owned(), wanted: name.to_owned(), available }
 }
 
 fn unavailable(engine: Engine, what: impl Into<String>) -> TargetError {

@@ -1,17 +1,18 @@
-//! Runs `docker` or `podman`. The client inherits the environment, and so connects with the user's
+//! Runs `docker`, `podman` or `ctr`. The client inherits the environment, and so connects with the user's
 //! own TLS and SSH settings.
 
 use super::Engine;
 use super::selection::EngineAddress;
 use crate::limits::{ENGINE_CHUNK_BYTES, ENGINE_MESSAGE_BYTES_MAX, ENGINE_TIMEOUT};
 use crate::sources::without_password;
+use kedge_artifact::reference::Reference;
 use std::fs::File;
 use std::io::{self, Cursor, Read, Seek as _, SeekFrom};
 use std::process::{Child, ChildStdout, Command, Stdio};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
 
-/// How Docker and Podman report a missing image, in lowercase. No exit code distinguishes it.
-const NO_SUCH_IMAGE: [&str; 2] = ["no such image", "image not known"];
+/// How Docker, Podman and containerd report a missing image, in lowercase. No exit code distinguishes it.
+const NO_SUCH_IMAGE: [&str; 3] = ["no such image", "image not known", "\": not found"];
 
 #[derive(Debug, thiserror::Error)]
 pub(super) enum CommandError {
@@ -40,7 +41,7 @@ pub(super) fn has_image(
     address: &EngineAddress,
     name: &str,
 ) -> Result<bool, CommandError> {
-    let result = run(engine, address, "inspect", name).and_then(|mut output| {
+    let result = run(engine, address, &["image", "inspect", "--", name]).and_then(|mut output| {
         while output.advance()? {}
         Ok(true)
     });
@@ -48,18 +49,39 @@ pub(super) fn has_image(
     if matches!(result, Err(CommandError::NoSuchImage)) { Ok(false) } else { result }
 }
 
-/// Runs `ENGINE image VERB NAME`, and waits for its first output.
-pub(super) fn run(
+/// Returns the image as an archive.
+pub(super) fn save(
     engine: Engine,
     address: &EngineAddress,
-    verb: &str,
     name: &str,
 ) -> Result<CommandOutput, CommandError> {
-    let mut command = Command::new(engine.as_str());
+    match engine {
+        Engine::Docker | Engine::Podman => run(engine, address, &["image", "save", "--", name]),
+        Engine::Containerd => {
+            run(engine, address, &["images", "export", "--", "-", &qualified(name)])
+        }
+    }
+}
+
+/// containerd knows only complete names, such as `docker.io/library/alpine:latest`, and `sha256:ID`.
+fn qualified(name: &str) -> String {
+    match name.parse::<Reference>() {
+        Ok(reference) if !name.starts_with("sha256:") => reference.to_string(),
+        Ok(_) | Err(_) => name.to_owned(),
+    }
+}
+
+/// Runs the engine's client, and waits for its first output.
+fn run(
+    engine: Engine,
+    address: &EngineAddress,
+    arguments: &[&str],
+) -> Result<CommandOutput, CommandError> {
+    let mut command = Command::new(engine.program());
     if engine == Engine::Podman && matches!(address, EngineAddress::Remote(_)) {
         command.arg("--remote");
     }
-    command.args(["image", verb, "--", name]);
+    command.args(arguments);
 
     let stderr = tempfile::tempfile()?;
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(stderr.try_clone()?);

@@ -59,6 +59,7 @@ impl EngineSettings {
         match engine {
             Engine::Docker => self.select_docker(),
             Engine::Podman => Ok(self.select_podman()),
+            Engine::Containerd => Ok(EngineAddress::Remote("ctr".to_owned())),
         }
     }
 
