@@ -1,8 +1,9 @@
 //! Small node files that are replaced atomically. Files with secrets are readable only by their
 //! owner.
 
-use std::fs::File;
+use std::fs::{File, Permissions};
 use std::io::{self, Read};
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
 use thiserror::Error;
@@ -13,13 +14,12 @@ use crate::secrets::Secret;
 /// Group and other permission bits.
 const OTHERS: u32 = 0o077;
 
+pub(crate) const EXPOSED_FIX: &str = "make the node's user its owner, and run chmod 600";
+
 #[derive(Debug, Error)]
 pub enum PrivateFileError {
-    /// Users other than the owner can access the file.
-    #[error(
-        "{path} has mode {mode:04o} and is accessible to other users; run chmod 600 and replace \
-         the secret in it"
-    )]
+    /// Users other than the owner can access the file, and this process cannot change that.
+    #[error("{path} has mode {mode:04o} and is accessible to other users; {EXPOSED_FIX}")]
     Exposed { path: PathBuf, mode: u32 },
     #[error("{path} is larger than {bytes_max} bytes")]
     TooLarge { path: PathBuf, bytes_max: u64 },
@@ -32,17 +32,34 @@ pub enum PrivateFileError {
     },
 }
 
-/// Reads a secret; `None` if the file is missing. Fails if other users can access it or it exceeds
-/// `bytes_max`.
+/// Reads a secret; `None` if the file is missing. Fails if it exceeds `bytes_max`, or if other users
+/// can access it and their permissions cannot be removed.
 pub fn read(path: &Path, bytes_max: u64) -> Result<Option<Secret>, PrivateFileError> {
-    use std::os::unix::fs::PermissionsExt;
     let Some(file) = open(path)? else { return Ok(None) };
-    let metadata = file.metadata().map_err(failed("cannot read", path))?;
-    let mode = metadata.permissions().mode() & 0o7777;
-    if mode & OTHERS != 0 {
+    restrict(&file, path)?;
+    bounded(file, path, bytes_max).map(|bytes| Some(Secret::new(bytes)))
+}
+
+/// Removes the permissions of other users. Kubernetes adds them to all files of a volume for `fsGroup`.
+fn restrict(file: &File, path: &Path) -> Result<(), PrivateFileError> {
+    let current_mode = || {
+        let metadata = file.metadata().map_err(failed("cannot read", path))?;
+        Ok(metadata.permissions().mode() & 0o7777)
+    };
+    let mode = current_mode()?;
+    if mode & OTHERS == 0 {
+        return Ok(());
+    }
+
+    // Some file systems report success and keep the mode.
+    let changed = file.set_permissions(Permissions::from_mode(mode & !OTHERS));
+    if changed.is_err() || current_mode()? & OTHERS != 0 {
         return Err(PrivateFileError::Exposed { path: path.to_owned(), mode });
     }
-    bounded(file, path, bytes_max).map(|bytes| Some(Secret::new(bytes)))
+
+    let mode = format!("{mode:04o}");
+    tracing::warn!(file = %path.display(), mode, "removed the access of other users to a key file");
+    Ok(())
 }
 
 /// Writes a secret that only the owner can read. A power failure leaves the old or the new content.
@@ -86,7 +103,6 @@ fn failed(operation: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Pri
 #[cfg(test)]
 mod tests {
     use std::fs;
-    use std::os::unix::fs::PermissionsExt;
 
     use super::*;
 
@@ -101,9 +117,26 @@ mod tests {
         assert!(matches!(read(&path, 7), Err(PrivateFileError::TooLarge { .. })));
         write(&path, &Secret::new(vec![2; 4])).unwrap();
         assert_eq!(read(&path, 8).unwrap().unwrap().expose(), [2; 4]);
-        fs::set_permissions(&path, fs::Permissions::from_mode(0o604)).unwrap();
-        let error = read(&path, 8).unwrap_err().to_string();
-        assert!(error.contains("peer.key") && error.contains("0604"), "{error}");
+    }
+
+    #[test]
+    fn reading_a_secret_removes_the_access_of_other_users() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("peer.key");
+        write(&path, &Secret::new(vec![1; 8])).unwrap();
+        fs::set_permissions(&path, Permissions::from_mode(0o664)).unwrap();
+
+        assert_eq!(read(&path, 8).unwrap().unwrap().expose(), [1; 8]);
+        assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
+    }
+
+    #[cfg(target_os = "linux")]
+    #[test]
+    fn a_secret_whose_mode_cannot_be_changed_is_rejected() {
+        // Not even root can change the mode of a process's files.
+        let error = read(Path::new("/proc/self/status"), 8).unwrap_err().to_string();
+
+        assert!(error.starts_with("/proc/self/status has mode 0444"), "{error}");
     }
 
     #[test]

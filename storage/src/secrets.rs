@@ -24,6 +24,7 @@ use thiserror::Error;
 use zeroize::Zeroizing;
 
 use crate::limits::SECRET_BYTES_MAX;
+use crate::private_files::EXPOSED_FIX;
 
 mod node_key;
 
@@ -60,10 +61,7 @@ pub enum SecretError {
     #[error("node key {path} is missing; {WAY_OUT}")]
     MissingKey { path: PathBuf },
     /// Users other than the owner can access the node key.
-    #[error(
-        "node key {path} has mode {mode:04o} and is accessible to other users; run chmod 600 \
-         and replace the key"
-    )]
+    #[error("node key {path} has mode {mode:04o} and is accessible to other users; {EXPOSED_FIX}")]
     Exposed { path: PathBuf, mode: u32 },
     #[error("node key {path} must have {KEY_BYTES} bytes; {WAY_OUT}")]
     MalformedKey { path: PathBuf },

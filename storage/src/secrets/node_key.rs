@@ -40,7 +40,7 @@ impl NodeKey {
     const CLUSTER_PURPOSE: &'static [u8] = b"kedge cluster secret";
     const EXPORT_PURPOSE: &'static [u8] = b"kedge node key";
 
-    /// Reads the key. Fails if it is missing, accessible to other users or the wrong size.
+    /// Reads the key. Fails if it is missing, has the wrong size or cannot be made private.
     pub fn open(path: &Path) -> Result<Self, SecretError> {
         let exposed = |mode| SecretError::Exposed { path: path.to_owned(), mode };
         let secret = match private_files::read(path, KEY_BYTES as u64) {

@@ -129,9 +129,8 @@ fn node_key_file_is_private_and_checked() {
     assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
     assert_eq!(NodeKey::open_or_create(&path).unwrap().id(), created.id());
     fs::set_permissions(&path, fs::Permissions::from_mode(0o640)).unwrap();
-    let error = NodeKey::open_or_create(&path).unwrap_err();
-    assert!(error.to_string().contains("0640"), "{error}");
-    fs::set_permissions(&path, fs::Permissions::from_mode(0o600)).unwrap();
+    assert_eq!(NodeKey::open_or_create(&path).unwrap().id(), created.id());
+    assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
     fs::write(&path, [0; 31]).unwrap();
     assert!(matches!(NodeKey::open_or_create(&path), Err(SecretError::MalformedKey { .. })));
 }

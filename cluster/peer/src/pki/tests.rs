@@ -201,8 +201,8 @@ fn bad_files_are_refused_by_name() {
     fs::write(&key, b"key").unwrap();
     check("peer.key is corrupt");
     fs::set_permissions(&key, fs::Permissions::from_mode(0o644)).unwrap();
-    let error = Credentials::load(dir.path(), NODE).unwrap_err().to_string();
-    assert!(error.contains("0644"), "{error}");
+    assert!(Credentials::load(dir.path(), NODE).unwrap().is_some());
+    assert_eq!(fs::metadata(&key).unwrap().permissions().mode() & 0o777, 0o600);
 }
 
 #[test]
