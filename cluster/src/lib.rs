@@ -69,6 +69,7 @@ pub use kedge_peer::rpc::meet::{
 };
 pub use kedge_peer::{ClusterId, Identity};
 pub use membership::admission::AdmissionError;
+pub use membership::departure::{DepartureError, IsDeparting};
 pub use membership::removal::{Removal, removal_of};
 pub use options::{Engine, Options, PeerOptions, Peering, Timing};
 pub use origin::{mark_drill, replaces_cluster};

@@ -111,6 +111,8 @@ pub const REPAIR_SETTLE: Duration = Duration::from_secs(2);
 
 /// Maximum concurrent blob repairs.
 pub const REPAIRS_AT_ONCE: usize = 4;
+/// Concurrent transfers of a node that leaves the cluster. Most blobs are small, so they wait for the disk.
+pub const HANDOVERS_AT_ONCE: usize = 16;
 
 /// Rate limit for repair downloads. Keeps a gigabit link and the disks usable.
 pub const REPAIR_BYTES_PER_S: u64 = 48 * 1024 * 1024;

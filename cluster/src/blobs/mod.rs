@@ -7,6 +7,7 @@
 //! Each node then maintains its own replicas: it fetches missing blobs (`repair.rs`), verifies
 //! stored blobs (`scrub.rs`), and removes blobs that are unreferenced or *surplus* (placed on other
 //! nodes). `recovery.rs` does the same on request, and finds the blobs that no node has.
+//! A node that leaves the cluster first copies its blobs to the others (`handover.rs`).
 //!
 //! Blob contents are opaque here. Only [`References`] determines which blobs are needed.
 
@@ -17,6 +18,7 @@ mod batch;
 mod derived;
 mod difference;
 mod fetch;
+mod handover;
 mod pace;
 mod packing;
 mod peers;
@@ -51,6 +53,7 @@ use crate::options::Clock;
 
 pub use derived::Derived;
 pub use difference::Differences;
+pub use handover::HandoverError;
 pub use recovery::Recovery;
 pub use references::{ReferencedBlobs, References, referenced_blobs};
 pub use repair::{CollectError, RepairReport};

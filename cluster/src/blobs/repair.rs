@@ -133,7 +133,10 @@ impl PeerBlobs {
         Ok(report)
     }
 
-    async fn confirm(&self, references: &Arc<dyn References>) -> Result<(), CollectError> {
+    pub(super) async fn confirm(
+        &self,
+        references: &Arc<dyn References>,
+    ) -> Result<(), CollectError> {
         let confirmed = tokio::time::timeout(CONFIRM_TIMEOUT, references.confirm()).await;
         let confirmed = confirmed.unwrap_or_else(|_| Err("timed out".to_owned()));
         confirmed.map_err(CollectError::NotCurrent)

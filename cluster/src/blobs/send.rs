@@ -169,7 +169,7 @@ impl PeerBlobs {
         Plan { first, then: then.into(), own, needed: placement::quorum(voters_count) }
     }
 
-    async fn send(&self, to: NodeId, parcel: &OutgoingBlob) -> Result<(), SendError> {
+    pub(super) async fn send(&self, to: NodeId, parcel: &OutgoingBlob) -> Result<(), SendError> {
         if let Source::Batch(batch) = &parcel.source {
             return self.send_batch(to, batch).await;
         }

@@ -54,7 +54,7 @@ impl Inner {
     }
 
     /// Returns the time since a node's last pulse, or since this node started if none has arrived.
-    fn silence(&self, node: NodeId) -> Duration {
+    pub(super) fn silence(&self, node: NodeId) -> Duration {
         let last = self.roster.last_pulse(node).map(|pulse| pulse.at);
         last.unwrap_or(self.lifecycle.started).elapsed()
     }

@@ -7,11 +7,13 @@
 //! [`admission`] admits nodes with a join token, and [`meeting`] issues tokens to nodes that have
 //! the cluster secret. [`certificates`] manages the mTLS certificates, and [`peered`] holds the
 //! connections. [`claims`] detects nodes of another cluster that treat this node as their member.
+//! [`departure`] removes the nodes that an orchestrator stops when it scales down.
 
 pub(crate) mod admission;
 mod alerts;
 pub(crate) mod certificates;
 pub(crate) mod claims;
+pub(crate) mod departure;
 pub(crate) mod meeting;
 pub(crate) mod peered;
 pub(crate) mod progress;

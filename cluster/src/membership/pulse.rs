@@ -128,7 +128,7 @@ impl Inner {
         peers
     }
 
-    async fn exchange_pulse(&self, peer: NodeId, pulse: Pulse) {
+    pub(super) async fn exchange_pulse(&self, peer: NodeId, pulse: Pulse) {
         let sent_ms = (self.clock)();
         let request = Request::Pulse(Box::new(pulse));
         match self.transport.call(peer, Lane::Work, request, PULSE_TIMEOUT).await {

@@ -135,6 +135,11 @@ impl Roster {
         self.is_removed.swap(true, Ordering::Relaxed)
     }
 
+    /// Returns true if a peer reported this node's removal.
+    pub(crate) fn is_removed(&self) -> bool {
+        self.is_removed.load(Ordering::Relaxed)
+    }
+
     pub(crate) fn last_pulse(&self, node: NodeId) -> Option<LastPulse> {
         self.pulses.read().get(&node).cloned()
     }

@@ -4,6 +4,7 @@
 
 mod common;
 mod compaction;
+mod departure;
 mod disk;
 mod faults;
 mod kill;

@@ -49,7 +49,7 @@ pub(super) async fn node(dir: &Path, accounts: usize) -> Handle {
     node
 }
 
-pub(super) async fn put_policy(node: &Handle, id: &str, document: &[u8]) -> BlobDigest {
+pub(crate) async fn put_policy(node: &Handle, id: &str, document: &[u8]) -> BlobDigest {
     let stored = node.put_blob(document.to_vec()).await.unwrap();
     let policy = PolicySeed {
         id: id.to_owned(),
