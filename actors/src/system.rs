@@ -288,6 +288,22 @@ fn share(parts: Parts) -> Result<Arc<Shared>, StartError> {
     let Parts { handle, vault, options, cache_dir } = parts;
     let cache = Cache::open(&cache_dir)
         .map_err(|source| StartError::Cache { path: cache_dir.clone(), source })?;
+    Ok(Arc::new(Shared {
+        running: Default::default(),
+        reports: Default::default(),
+        exceptions: Default::default(),
+        node: handle.identity().node,
+        registry: registry_client(&options)?,
+        metrics: Metrics::default(),
+        pace: Pace::default(),
+        handle,
+        vault,
+        cache,
+        options,
+    }))
+}
+
+pub(crate) fn registry_client(options: &Options) -> Result<Client, StartError> {
     let networks: Result<Vec<Network>, _> =
         options.allowed_networks.iter().map(|text| text.parse()).collect();
     let allowed_networks =
@@ -300,17 +316,5 @@ fn share(parts: Parts) -> Result<Arc<Shared>, StartError> {
         identity_hosts: registries.identity_hosts.clone(),
         ..Default::default()
     };
-    Ok(Arc::new(Shared {
-        running: Default::default(),
-        reports: Default::default(),
-        exceptions: Default::default(),
-        node: handle.identity().node,
-        registry: Client::new(registry_options)?,
-        metrics: Metrics::default(),
-        pace: Pace::default(),
-        handle,
-        vault,
-        cache,
-        options,
-    }))
+    Ok(Client::new(registry_options)?)
 }

@@ -186,7 +186,8 @@ impl Connection {
         let kept_password = saved
             .filter(|_| username.is_none() || username == kept_name)
             .and_then(|saved| saved.password.clone());
-        let key = env::get("KEDGE_API_KEY").map(|key| (KEY_USER.to_owned(), Secret::new(key)));
+        let key = env::get("KEDGE_API_KEY")
+            .map(|key| (KEY_USER.to_owned(), Secret::new(key.trim().to_owned())));
         let login = key.or_else(|| username.or(kept_name).zip(password.or(kept_password)));
         let account = flags
             .account

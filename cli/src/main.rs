@@ -151,8 +151,27 @@ fn exit_code(exit: Exit) -> ExitCode {
     ExitCode::from(if anchorectl::is_invoked() { exit.code().min(1) } else { exit.code() })
 }
 
+/// Returns on SIGTERM if this is the first process of a container. The kernel ends any other process itself.
+async fn terminated_as_first_process() {
+    #[cfg(unix)]
+    if std::process::id() == 1
+        && let Ok(mut signal) =
+            tokio::signal::unix::signal(tokio::signal::unix::SignalKind::terminate())
+    {
+        signal.recv().await;
+        return;
+    }
+    std::future::pending().await
+}
+
 async fn supervise(session: &Session, command: Command) -> Exit {
+    // An agent finishes its requests before it stops.
+    let handles_sigterm = matches!(command, Command::Agent(_));
+
     tokio::select! {
+        () = terminated_as_first_process(), if !handles_sigterm => {
+            report(session.ui.verbose, &Failure::new(Exit::Interrupted, "terminated"))
+        }
         result = commands::run(session, command) => match result {
             Ok(exit) => exit,
             Err(failure) => report(session.ui.verbose, &failure),

@@ -9,6 +9,7 @@ use crate::discovery;
 use crate::own_certificate::SelfSignedCertificate;
 use crate::rejoining;
 use crate::serve::{self, Frontends, Listener, StartupServer};
+use crate::stateful_set::StatefulSet;
 use crate::tls;
 use anyhow::{Context, Result, bail};
 use kedge_actors::runtime::periodic::Task;
@@ -16,7 +17,7 @@ use kedge_actors::runtime::vault::Vault;
 use kedge_actors::system::{Parts, System};
 use kedge_actors::tree::Group;
 use kedge_app::access::bootstrap;
-use kedge_app::access::passwords::check_password;
+use kedge_app::access::passwords::{check_password, without_line_break};
 use kedge_app::system::probes;
 use kedge_cluster::{Engine, Handle, PeerOptions, Peering, Report, StartError};
 use kedge_rest::{Interface, Starting};
@@ -71,6 +72,7 @@ pub struct Node {
     stop: watch::Sender<bool>,
     server: JoinHandle<()>,
     remembering: JoinHandle<()>,
+    stateful_set: Option<StatefulSet>,
 }
 
 impl Node {
@@ -78,10 +80,7 @@ impl Node {
     /// nothing is left running.
     pub async fn start(config: &Config, given: impl Into<StartupSecrets>) -> Result<Self> {
         let StartupSecrets { password, join_token } = given.into();
-        if let Some(password) = &password {
-            check_password(password)
-                .map_err(|error| anyhow::anyhow!("KEDGE_ADMIN_PASSWORD: {error}"))?;
-        }
+        let password = password.as_deref().map(initial_password).transpose()?;
         install_crypto();
         config.work.trust_ca_bundle().map_err(anyhow::Error::msg)?;
         config.work.install_proxy().map_err(anyhow::Error::msg)?;
@@ -91,6 +90,12 @@ impl Node {
         let address = listener.port.local_addr()?;
         let starting = Starting::default();
         let early = StartupServer::begin(listener, starting.clone());
+        if config.is_in_maintenance {
+            starting.say("in maintenance mode, so it does not open its data directory");
+            tracing::warn!("in maintenance mode, waiting for a signal to stop");
+            std::future::pending::<()>().await;
+        }
+
         let mut config = config.clone();
         if let Some(cluster) = cluster_id::wait_for_data_dir(&config, join_token, &starting).await?
         {
@@ -109,6 +114,9 @@ impl Node {
         let node = started?;
         if let Some(task) = reload_certificate {
             node.system.tree().add(Group::Maintenance, task);
+        }
+        if let Some(stateful_set) = &node.stateful_set {
+            node.system.tree().add(Group::Maintenance, stateful_set.task(&node.handle));
         }
         Ok(node)
     }
@@ -196,8 +204,22 @@ impl Node {
         self.remembering.abort();
         // Wait for the task to end, so that it no longer holds the data directory.
         let _ = self.remembering.await;
+
+        if let Some(stateful_set) = &self.stateful_set {
+            stateful_set.leave_if_scaled_down(&self.handle).await;
+        }
         self.handle.shutdown().await.context("failed to close the store")
     }
+}
+
+/// Validates `KEDGE_ADMIN_PASSWORD`, and removes its final line break. A password that is too short without
+/// it stays valid, because nodes read the variable at every start.
+fn initial_password(given: &str) -> Result<String> {
+    let line = without_line_break(given);
+    let password = if check_password(line).is_ok() { line } else { given };
+
+    check_password(password).map_err(|error| anyhow::anyhow!("KEDGE_ADMIN_PASSWORD: {error}"))?;
+    Ok(password.to_owned())
 }
 
 /// Also returns the task that reloads the certificate, if it comes from files.
@@ -381,6 +403,7 @@ async fn finish_start(
         stop,
         server,
         remembering,
+        stateful_set: config.stateful_set.clone(),
     })
 }
 
@@ -414,6 +437,11 @@ pub async fn reset_password(config: &Config, user: &str) -> Result<String> {
     let started = kedge_cluster::start(cluster_options(config)?).await;
     let handle = started.map_err(|error| start_failed(config, error))?;
     let handle = wait_until_usable(handle, &Starting::default()).await?;
+
+    // Without a leader, the reset fails with the reason.
+    let led = handle.wait_for(|metrics| metrics.leader.is_some());
+    let _ = tokio::time::timeout(ELECTION_TIMEOUT, led).await;
+
     let outcome = bootstrap::reset_password(&handle, user).await;
     handle.shutdown().await.context("failed to close the store")?;
     Ok(outcome?)

@@ -5,8 +5,7 @@
 //! therefore also stored in the settings (`cluster.id`) or, if there is no writable configuration
 //! file, in a *marker file* next to the data directory. A node that knows its cluster ID never
 //! creates a cluster in an empty directory: it rejoins if it has a join token, and otherwise waits
-//! for its disk. Only a node without a cluster ID uses the shared secret to discover peers
-//! (`discovery`).
+//! for its disk. It uses the shared secret (`discovery`) only if its peers have become a new cluster.
 
 use crate::boot;
 use crate::config::Config;
@@ -142,6 +141,9 @@ pub(crate) async fn wait_for_data_dir(
                 (None, _) => return Ok(None),
             },
         };
+        if let Some(cluster) = join_successor(config, named.cluster).await {
+            return Ok(Some(cluster));
+        }
         // The cluster recognizes the node by its key, so a retry does not need a second token.
         if !config.cluster.seeds.is_empty()
             && count.is_multiple_of(POLLS_PER_JOIN)
@@ -174,15 +176,39 @@ pub(crate) async fn wait_for_data_dir(
     Ok(None)
 }
 
-/// Returns the cluster of the first seed that responds.
-async fn at_seeds(config: &Config) -> Option<ExpectedCluster> {
+/// Returns each seed that responds, with its cluster.
+async fn clusters_of_seeds(config: &Config) -> Vec<(&String, ClusterId)> {
     let own = [&config.cluster.advertise, &config.cluster.listen];
     let seeds = config.cluster.seeds.iter().filter(|seed| !own.contains(seed));
-    let requests = seeds.map(|seed| async move {
-        let cluster = kedge_cluster::identity_at(seed).await?.cluster;
-        Some(ExpectedCluster { cluster, by: format!("cluster.seeds: {seed} is a member") })
-    });
-    futures::future::join_all(requests).await.into_iter().flatten().next()
+
+    let requests = seeds
+        .map(|seed| async move { Some((seed, kedge_cluster::identity_at(seed).await?.cluster)) });
+    futures::future::join_all(requests).await.into_iter().flatten().collect()
+}
+
+/// Returns the cluster of the first seed that responds.
+async fn at_seeds(config: &Config) -> Option<ExpectedCluster> {
+    let (seed, cluster) = *clusters_of_seeds(config).await.first()?;
+    Some(ExpectedCluster { cluster, by: format!("cluster.seeds: {seed} is a member") })
+}
+
+/// Joins the cluster that has replaced `old` at the seeds after a restore or recovery, if it has the same
+/// secret. The data directory is empty, so nothing can be lost.
+async fn join_successor(config: &Config, old: ClusterId) -> Option<ClusterId> {
+    // The node cannot update a flag or variable.
+    if config.source.cluster_id.is_some() {
+        return None;
+    }
+    let secret = discovery::secret(config).ok()??;
+
+    let seeds = clusters_of_seeds(config).await;
+    if seeds.iter().any(|(_, cluster)| *cluster == old) {
+        return None;
+    }
+
+    let (seed, _) = seeds.first()?;
+    let joined = discovery::join(config, &secret, &boot::advertised(config).ok()?, seed).await;
+    joined.inspect_err(|error| tracing::debug!(seed, %error, "failed to join the new cluster")).ok()
 }
 
 fn check(config: &Config, found: Identity, named: &ExpectedCluster) -> Result<Option<ClusterId>> {

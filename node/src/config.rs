@@ -12,9 +12,11 @@ pub use clock_offset::ClockOffset;
 pub use cluster::ClusterConfig;
 
 use crate::environment::{self, Environment, nearest};
+use crate::stateful_set::StatefulSet;
 use crate::tls::TlsConfig;
 use kedge_actors::proxy::ProxyVariables;
 use kedge_actors::registries::options::IdentityEnvironment;
+use kedge_egress::bindable;
 use serde::{Deserialize, Serialize};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -33,6 +35,11 @@ pub struct Config {
     /// Whether the node was started by `kedge demo`.
     #[serde(skip)]
     pub is_demo: bool,
+    /// Whether the node leaves its data directory to the commands that need a stopped node.
+    #[serde(skip)]
+    pub is_in_maintenance: bool,
+    #[serde(skip)]
+    pub stateful_set: Option<StatefulSet>,
     /// Lets tests move the node's clock.
     #[serde(skip)]
     pub clock_offset: ClockOffset,
@@ -105,6 +112,8 @@ impl Default for Config {
     fn default() -> Self {
         Self {
             is_demo: false,
+            is_in_maintenance: false,
+            stateful_set: None,
             clock_offset: ClockOffset::default(),
             data_dir: DEFAULT_DATA_DIR.into(),
             listen: DEFAULT_LISTEN.into(),
@@ -218,6 +227,8 @@ pub fn load(flags: &Flags, environment: &Environment) -> Result<Config, ConfigEr
         config.source.cluster_id = Some("--cluster-id");
     }
     check(&config)?;
+    config.stateful_set = StatefulSet::read(environment, &config.cluster.advertise)
+        .map_err(|what| error(environment::STATEFUL_SET, what, ""))?;
     // Resolve a relative path against the current working directory now.
     let mirror = &mut config.work.feeds.mirror;
     if !mirror.is_empty() && !mirror.contains("://") {
@@ -225,6 +236,15 @@ pub fn load(flags: &Flags, environment: &Environment) -> Result<Config, ConfigEr
         *mirror = std::path::absolute(&*mirror).map_err(|_| place)?.display().to_string();
     }
     Ok(config)
+}
+
+/// Sets the options in which a real node differs from a node in a test.
+#[must_use]
+pub fn for_this_process(mut config: Config) -> Config {
+    config.work.isolation.program = Some(crate::procfs::program());
+    config.work.isolation.detect_memory_limit(Path::new("/"));
+    config.work.registries.addresses.public = true;
+    config
 }
 
 fn read_file(path: &Path) -> Result<Config, ConfigError> {
@@ -310,6 +330,10 @@ fn overlay(config: &mut Config, environment: &Environment) -> Result<(), ConfigE
         config.tls.key_file = value.into();
     }
     cluster::overlay(config, environment);
+    if let Some(value) = get(environment::MAINTENANCE) {
+        let invalid = |_| error(environment::MAINTENANCE, "must be true or false", "");
+        config.is_in_maintenance = value.parse().map_err(invalid)?;
+    }
     if let Some(value) = get(environment::LOG) {
         check_log_filter(environment::LOG, &value)?;
         config.log.filter = value;
@@ -400,7 +424,7 @@ impl Config {
         let hint = format!("for example: {}", cluster::DEFAULT_LISTEN);
         let address = listen.parse();
         let what = || format!("'{listen}' is not ADDR:PORT");
-        address.map(Some).map_err(|_| error("cluster.listen", what(), hint))
+        address.map(bindable).map(Some).map_err(|_| error("cluster.listen", what(), hint))
     }
 
     /// Parses the API address.
@@ -408,6 +432,7 @@ impl Config {
         let hint = format!("for example: {DEFAULT_LISTEN}");
         self.listen
             .parse()
+            .map(bindable)
             .map_err(|_| error("listen", format!("'{}' is not ADDR:PORT", self.listen), hint))
     }
 

@@ -27,6 +27,10 @@ pub const CLUSTER_SECRET_FILE: &str = "KEDGE_CLUSTER_SECRET_FILE";
 pub const NODE_NAME: &str = "KEDGE_NODE_NAME";
 /// ID of this node's cluster (`cluster.id`).
 pub const CLUSTER_ID: &str = "KEDGE_CLUSTER_ID";
+/// `NAMESPACE/NAME` of the StatefulSet whose replicas the membership follows. The Helm chart sets it.
+pub const STATEFUL_SET: &str = "KEDGE_STATEFUL_SET";
+/// If `true`, `kedge up` waits without opening the data directory. The Helm chart sets it.
+pub const MAINTENANCE: &str = "KEDGE_MAINTENANCE";
 /// Alternative to `kedge join --token`. `kedge up` uses it to rejoin.
 pub const JOIN_TOKEN: &str = "KEDGE_JOIN_TOKEN";
 /// The key with which `kedge worker` leases jobs.
@@ -72,6 +76,10 @@ pub const IDENTITY: &[&str] = &[
     "IDENTITY_SERVER_THUMBPRINT",
 ];
 
+/// The address of the Kubernetes API server, which Kubernetes sets in every pod.
+pub const KUBERNETES_HOST: &str = "KUBERNETES_SERVICE_HOST";
+pub const KUBERNETES_PORT: &str = "KUBERNETES_SERVICE_PORT";
+
 /// The service manager's notification socket (`sd_notify(3)`).
 pub const NOTIFY_SOCKET: &str = "NOTIFY_SOCKET";
 /// Watchdog timeout, in microseconds.
@@ -82,8 +90,14 @@ pub const WATCHDOG_PID: &str = "WATCHDOG_PID";
 pub const CREDENTIALS_DIRECTORY: &str = "CREDENTIALS_DIRECTORY";
 
 /// Variables that service managers set.
-const SERVICE_MANAGER_VARIABLES: &[&str] =
-    &[NOTIFY_SOCKET, WATCHDOG_USEC, WATCHDOG_PID, CREDENTIALS_DIRECTORY];
+const SERVICE_MANAGER_VARIABLES: &[&str] = &[
+    NOTIFY_SOCKET,
+    WATCHDOG_USEC,
+    WATCHDOG_PID,
+    CREDENTIALS_DIRECTORY,
+    KUBERNETES_HOST,
+    KUBERNETES_PORT,
+];
 
 /// The node's own variables.
 pub const KNOWN: &[&str] = &[
@@ -99,6 +113,8 @@ pub const KNOWN: &[&str] = &[
     CLUSTER_SECRET_FILE,
     NODE_NAME,
     CLUSTER_ID,
+    STATEFUL_SET,
+    MAINTENANCE,
     JOIN_TOKEN,
     WORKER_KEY,
     LOG,

@@ -3,10 +3,12 @@
 //! `config` and `environment` load the settings. `boot` starts the components in order and stops
 //! them again, and `serve` runs the HTTP listener. Before the first start, `cluster_id` determines
 //! which cluster the node belongs to, and `discovery` finds peers through a shared secret.
+//! In Kubernetes, `stateful_set` removes the nodes that are scaled away.
 //! `offline` has the commands that work on a stopped node's data directory, and `demo` fills a
 //! temporary node with samples. `worker` analyzes images for a cluster without joining it. `main` is
 //! the command line. Tests start nodes through [`boot::Node`].
 
+mod backup_files;
 mod base_url;
 pub mod boot;
 mod cluster_id;
@@ -22,6 +24,7 @@ pub mod procfs;
 mod rejoining;
 mod serve;
 pub mod service_manager;
+pub mod stateful_set;
 pub mod telemetry;
 pub mod tls;
 pub mod worker;

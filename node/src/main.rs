@@ -6,7 +6,7 @@ use anyhow::Result;
 use clap::{CommandFactory as _, Parser, Subcommand};
 use futures::future::OptionFuture;
 use kedge::boot::{self, Node, StartupSecrets};
-use kedge::config::{self, Config, Flags};
+use kedge::config::{self, Config, Flags, for_this_process};
 use kedge::offline::{self, OfflineCommand};
 use kedge::service_manager::{self, READY, STOPPING, ServiceManager};
 use kedge::{demo, environment, procfs, telemetry, worker};
@@ -52,6 +52,8 @@ Flags take precedence over KEDGE_* variables, which take precedence over the --c
   KEDGE_CLUSTER_SECRET_FILE   file with the shared secret for discovering and admitting nodes
   KEDGE_NODE_NAME             name of this node
   KEDGE_CLUSTER_ID            ID of this node's cluster (recorded by kedge join)
+  KEDGE_STATEFUL_SET          NAMESPACE/NAME of the StatefulSet whose replicas are the members
+  KEDGE_MAINTENANCE           true: kedge up waits without opening the data directory
   KEDGE_JOIN_TOKEN            token for kedge join; kedge up uses it to rejoin
   KEDGE_WORKER_KEY            key for kedge worker
   KEDGE_ADMIN_PASSWORD        initial administrator password (default: random)
@@ -230,14 +232,6 @@ fn main() -> ExitCode {
     }
     let manager = ServiceManager::of(&environment);
     exit_code(run(verb, &config, StartupSecrets { password, join_token }, &manager))
-}
-
-/// Sets the options in which a real node differs from a node in a test.
-fn for_this_process(mut config: Config) -> Config {
-    config.work.isolation.program = Some(procfs::program());
-    config.work.isolation.detect_memory_limit(Path::new("/"));
-    config.work.registries.addresses.public = true;
-    config
 }
 
 fn run_worker(

@@ -1,18 +1,23 @@
 //! `kedge restore` and `kedge recover`, which write a data directory while no node is using it.
 
+use crate::backup_files::{BackupFiles, STANDARD_INPUT};
+use crate::config::{self, Config, Flags};
 use crate::debug;
 use crate::environment::{self, Environment};
 use anyhow::{Context, Result, bail};
+use kedge_cluster::offline::OfflineError;
 use kedge_cluster::offline::backup::Passphrase;
 use kedge_cluster::offline::recover::{self, RecoverOptions};
 use kedge_cluster::offline::restore::{Restore, restore};
 use std::fs::File;
-use std::io::{Read as _, Write};
+use std::io::{BufRead as _, Read as _, Write};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 /// Maximum number of bytes read from a passphrase file.
 const PASSPHRASE_FILE_BYTES_MAX: u64 = 4 * 1024;
+
+const NOT_RESTORED: &str = "failed to restore the backup; nothing was restored";
 
 /// Shown by the restore command, at each start and in the console of a drill node.
 pub const DRILL_NOTICE: &str = "this is a restore drill: feed syncs, analyses, registry checks, \
@@ -23,17 +28,22 @@ pub const DRILL_NOTICE: &str = "this is a restore drill: feed syncs, analyses, r
 pub enum OfflineCommand {
     /// Restore a backup into a new data directory, as the first node of a new cluster
     ///
-    /// Pass a full backup and any of its incremental backups, in any order. The passphrase is read
-    /// from --passphrase-file or KEDGE_BACKUP_PASSPHRASE. Then start the node with 'kedge up' and
-    /// add further nodes with join tokens.
+    /// Pass a full backup and any of its incremental backups, in any order. For a directory or
+    /// s3://BUCKET/PREFIX, the newest scheduled backup is restored. The passphrase is read from
+    /// --passphrase-file, KEDGE_BACKUP_PASSPHRASE or the file in work.backups.passphrase_file. Then
+    /// start the node with 'kedge up' and add further nodes.
     Restore {
-        /// Backup files
+        /// Backup file, directory, s3://BUCKET/PREFIX[/FILE], or '-' for standard input
         #[arg(required = true, value_name = "FILE")]
         files: Vec<PathBuf>,
-        /// New data directory; must be empty or not exist
+        /// New data directory; must be empty or not exist [default: KEDGE_DATA_DIR]
         #[arg(long, value_name = "DIR")]
-        data_dir: PathBuf,
-        /// File with the passphrase, or '-' for standard input
+        data_dir: Option<PathBuf>,
+        /// Configuration file with the settings in work.backups [default: KEDGE_CONFIG]
+        #[arg(long, value_name = "FILE")]
+        config: Option<PathBuf>,
+        /// File with the passphrase, or '-' for standard input; if the backup is there too, the
+        /// passphrase is the first line
         #[arg(long, value_name = "FILE")]
         passphrase_file: Option<PathBuf>,
         /// Restore for a drill: the node never syncs feeds, contacts registries or sends
@@ -61,11 +71,27 @@ pub enum OfflineCommand {
 /// Runs a command and writes its output to `out`. On failure, data directories are left unchanged.
 pub fn run(verb: OfflineCommand, environment: &mut Environment, out: &mut dyn Write) -> Result<()> {
     match verb {
-        OfflineCommand::Restore { files, data_dir, passphrase_file, drill } => {
+        OfflineCommand::Restore { files, data_dir, config, passphrase_file, drill } => {
             // Remove the secret immediately, so that no other code can read or print it.
             let variable = environment.remove(environment::BACKUP_PASSPHRASE);
-            let passphrase = passphrase(passphrase_file.as_deref(), variable)?;
-            run_restore(&files, &data_dir, &passphrase, drill, out)
+            let data_dir = resolve_data_dir(data_dir, environment)?;
+            let flags = Flags { config, ..Flags::default() };
+            let load_config = || Ok(config::for_this_process(config::load(&flags, environment)?));
+
+            let passphrase_file = match (passphrase_file, &variable) {
+                (None, None) => configured_passphrase_file(load_config()?),
+                (file, _) => file,
+            };
+            let shares_input = files.iter().any(|file| file == Path::new(STANDARD_INPUT));
+            let passphrase = passphrase(passphrase_file.as_deref(), variable, shares_input)?;
+
+            // Refuse before a long download.
+            if let Ok(Some(_)) = kedge_cluster::identity_of(&data_dir) {
+                return Err(OfflineError::NotEmpty { path: data_dir }).context(NOT_RESTORED);
+            }
+            let files =
+                BackupFiles::collect(&files, &data_dir, &load_config).context(NOT_RESTORED)?;
+            run_restore(&files.paths, &data_dir, &passphrase, drill, out)
         }
         OfflineCommand::Recover { data_dir, unsafe_single } => {
             run_recover(&resolve_data_dir(data_dir, environment)?, unsafe_single, out)
@@ -84,15 +110,26 @@ pub(crate) fn resolve_data_dir(
     flag.or_else(variable).context("no data directory specified; pass --data-dir DIR")
 }
 
-fn passphrase(file: Option<&Path>, variable: Option<String>) -> Result<Passphrase> {
+fn configured_passphrase_file(config: Config) -> Option<PathBuf> {
+    Some(config.work.backups.passphrase_file).filter(|path| !path.as_os_str().is_empty())
+}
+
+/// If `shares_input` is set, the backup follows the first line of standard input.
+fn passphrase(
+    file: Option<&Path>,
+    variable: Option<String>,
+    shares_input: bool,
+) -> Result<Passphrase> {
     let bytes = match (file, variable) {
         (Some(path), _) => {
             let mut bytes = Vec::new();
             let limit = PASSPHRASE_FILE_BYTES_MAX;
-            let read = if path == Path::new("-") {
-                std::io::stdin().lock().take(limit).read_to_end(&mut bytes)
-            } else {
+            let read = if path != Path::new(STANDARD_INPUT) {
                 File::open(path).and_then(|file| file.take(limit).read_to_end(&mut bytes))
+            } else if shares_input {
+                std::io::stdin().lock().take(limit).read_until(b'\n', &mut bytes)
+            } else {
+                std::io::stdin().lock().take(limit).read_to_end(&mut bytes)
             };
             read.with_context(|| format!("passphrase file {}", path.display()))?;
             bytes
@@ -106,7 +143,7 @@ fn passphrase(file: Option<&Path>, variable: Option<String>) -> Result<Passphras
     Ok(Passphrase::new(bytes)?)
 }
 
-fn now_ms() -> i64 {
+pub(crate) fn now_ms() -> i64 {
     kedge_cluster::options::system_clock()()
 }
 
@@ -126,8 +163,8 @@ fn run_restore(
     out: &mut dyn Write,
 ) -> Result<()> {
     let (now_ms, by) = (now_ms(), operator());
-    let restored = restore(&Restore { files, data_dir, passphrase, now_ms, by: &by })
-        .context("failed to restore the backup; nothing was restored")?;
+    let restored =
+        restore(&Restore { files, data_dir, passphrase, now_ms, by: &by }).context(NOT_RESTORED)?;
     if is_drill {
         kedge_cluster::mark_drill(data_dir).context(
             "the backup was restored, but the directory could not be marked as a drill; \
@@ -270,7 +307,7 @@ mod tests {
         let path = dir.path().join("p");
         std::fs::write(&path, "from the file, long\n").unwrap();
         let variable = || Some("from the environment".to_owned());
-        let read = |file, variable| passphrase(file, variable).map(|p| p.expose().to_vec());
+        let read = |file, variable| passphrase(file, variable, false).map(|p| p.expose().to_vec());
         assert_eq!(read(Some(path.as_path()), variable()).unwrap(), b"from the file, long");
         assert_eq!(read(None, variable()).unwrap(), b"from the environment");
         let missing = read(None, None).unwrap_err().to_string();

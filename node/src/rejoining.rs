@@ -63,19 +63,21 @@ async fn rejoin(
 }
 
 /// Joins again after a removal that may have been automatic. If an operator removed the node while
-/// it was running, it does not join again, even if its service manager restarts it.
+/// it was running, it does not join again, even if its service manager restarts it. Every pod of a
+/// StatefulSet joins again, because its replicas define the membership.
 async fn join_with_secret(
     config: &Config,
     peers: &PeerOptions,
     removal: Removal,
     starting: &Starting,
 ) -> Result<()> {
-    let Some(secret) = peers.secret.as_ref().filter(|_| !removal.was_running) else {
+    let is_wanted = !removal.was_running || config.stateful_set.is_some();
+    let Some(secret) = peers.secret.as_ref().filter(|_| is_wanted) else {
         return Err(anyhow!("{removal}"));
     };
     let own = boot::advertised(config)?;
     let seeds: Vec<&String> = peers.seeds.iter().filter(|seed| **seed != own).collect();
-    tracing::warn!(node = removal.node.0, "this node was replaced while it was down");
+    tracing::warn!(node = removal.node.0, "this node was removed or replaced, joining again");
     let mut retries = Retries::new(starting, "was replaced and is waiting to join again");
     for seed in seeds.into_iter().cycle() {
         match discovery::join(config, secret, &own, seed).await {

@@ -243,7 +243,9 @@ async fn accept(
 ) -> std::io::Result<(TcpStream, SocketAddr, OwnedSemaphorePermit)> {
     // While this waits, further clients remain in the kernel's accept queue.
     let place = Arc::clone(room).acquire_owned().await.map_err(std::io::Error::other)?;
-    let (stream, peer) = listener.accept().await?;
+    let (stream, mut peer) = listener.accept().await?;
+    // An IPv6 listener reports an IPv4 client as `::ffff:192.0.2.1`, which matches no IPv4 network.
+    peer.set_ip(peer.ip().to_canonical());
     // Send small responses immediately.
     stream.set_nodelay(true)?;
     Ok((stream, peer, place))

@@ -1,6 +1,7 @@
 //! Scheduled backups. The leader creates backups, deletes those outside the retention rules
 //! (`retention`), and periodically verifies the newest one with a *test restore* into a temporary
-//! directory (`test_restore`). Backups can be incremental (`base`). `reading` restores single blobs.
+//! directory (`test_restore`). Backups can be incremental (`base`). `reading` restores single blobs, and
+//! `destination` finds the files for a complete restore.
 //!
 //! The schedule is not part of the replicated state. File names (`names`) record when a backup was
 //! created and last restored, so a new leader continues where the previous one stopped.
@@ -8,12 +9,14 @@
 pub mod options;
 
 mod base;
+mod destination;
 mod names;
 mod reading;
 mod retention;
 mod schedule;
 mod test_restore;
 
+pub use destination::Destination;
 pub use names::StoredBackup;
 
 use crate::runtime::fault::Fault;
@@ -43,8 +46,6 @@ const PASSPHRASE_BYTES_MAX: u64 = 4 * 1024;
 const LISTING_TTL: Duration = Duration::from_secs(3_600);
 /// Delay before the next attempt after a failure, unless the interval of the backups is shorter.
 const RETRY: Duration = Duration::from_secs(600);
-/// The permission that the machine's role needs to store backups in a bucket.
-const ROLE_NEEDS: &str = "access to the bucket";
 
 type BackupResult = Result<BackupSummary, BackupError>;
 
@@ -123,15 +124,8 @@ impl Backups {
                  file";
             return Err(Fault::permanent("backups_off", 409, text));
         }
-        let (to, s3) = (&self.options().to, &self.options().s3);
-        let role = if s3.needs_role(to) {
-            // Fetched for every use, because the credentials expire after a few hours.
-            let (client, now) = (&self.shared.registry, self.shared.now());
-            Some(client.machine_keys(&s3.region, ROLE_NEEDS, now).await.map_err(failed)?)
-        } else {
-            None
-        };
-        Store::open(to, s3, role).map_err(failed)
+        let options = self.options();
+        destination::open(&options.to, &options.s3, &self.shared.registry, self.shared.now()).await
     }
 
     fn cluster(&self) -> String {

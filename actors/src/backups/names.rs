@@ -65,6 +65,16 @@ fn begin(cluster: &str) -> String {
     format!("kedge-{}-", cluster.get(..CLUSTER_DIGITS).unwrap_or(cluster))
 }
 
+/// Returns the digits of the cluster ID in a file name.
+pub(crate) fn cluster_of(name: &str) -> Option<&str> {
+    name.strip_prefix("kedge-")?.get(..CLUSTER_DIGITS)
+}
+
+/// Returns the name of the full backup that an incremental backup needs.
+pub(crate) fn base_of(name: &str) -> Option<&str> {
+    name.split_once(INCREMENT_MARK).map(|(base, _)| base)
+}
+
 /// Returns the file name for a full backup that starts at `now`.
 pub(crate) fn of_backup(cluster: &str, now: Timestamp) -> String {
     format!("{}{}{END}", begin(cluster), compact(now))

@@ -73,6 +73,8 @@ pub const ANSWER_BYTES_MAX: usize = 1 << 20;
 pub const CACHED_RESPONSES_MAX: usize = 20_000;
 /// Maximum concurrent connections. An API server opens a few dozen.
 pub const CONNECTIONS_MAX: usize = 500;
+/// How long a stopping agent keeps serving, while Kubernetes removes it from its Service.
+pub const DRAIN_WAIT: Duration = Duration::from_secs(5);
 /// How long a client may take for its TLS handshake.
 pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The timeout for a review that specifies none. This is the Kubernetes default.

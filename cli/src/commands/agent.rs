@@ -135,16 +135,18 @@ pub(crate) async fn run(session: &Session, command: AgentCommand) -> Result<Exit
     let mut stop = tokio::signal::windows::ctrl_shutdown().map_err(Failure::error)?;
     #[cfg(unix)]
     let mut stop = signal(SignalKind::terminate()).map_err(Failure::error)?;
-    let agent = async {
-        match command {
-            AgentCommand::Kubernetes(args) => kubernetes::run(session, *args).await,
-            AgentCommand::Ecs(args) => ecs::run(session, *args).await,
-        }
+    let stop = async move {
+        stop.recv().await;
     };
-    tokio::select! {
-        ended = agent => ended.map(|()| Exit::Ok),
-        _ = stop.recv() => Ok(Exit::Ok),
+
+    match command {
+        AgentCommand::Kubernetes(args) => kubernetes::run(session, *args, stop).await?,
+        AgentCommand::Ecs(args) => tokio::select! {
+            ended = ecs::run(session, *args) => ended?,
+            () = stop => {}
+        },
     }
+    Ok(Exit::Ok)
 }
 
 #[cfg(test)]

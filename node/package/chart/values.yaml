@@ -1,7 +1,11 @@
 # `kedgectl install kubernetes --set NAME=VALUE` accepts the same names, except for lists and maps.
 
-# Number of nodes: 1, 3 or 5.
+# Number of nodes: 1, 3 or 5. With 0, all nodes stop and keep their membership.
 replicas: 3
+# Give the nodes no access to the Kubernetes API. You must then remove nodes before you scale down.
+manualScaling: false
+# Pods that start wait without opening their data, so that you can restore or recover it.
+maintenance: false
 # The image that you pushed. Without a tag or digest, the tag is the chart's version. The default is the
 # name in the image archive, and works only where that archive is loaded.
 image: localhost/kedge
@@ -54,6 +58,8 @@ storageClass: ""
 # Resource requests of each node. The memory request is also the limit.
 cpu: 500m
 memory: 2Gi
+# Further requests and limits, such as {limits: {cpu: 2}}. They take precedence over cpu and memory.
+resources: {}
 
 # Pod metadata and scheduling.
 annotations: {}
@@ -67,3 +73,5 @@ topologySpreadConstraints: []
 
 # Remote workers. For example, {secret: kedge-worker, replicas: 4}. See docs/reference/helm.md.
 workers: {}
+# The inventory and admission agent. For example, {cluster: prod, secret: kedge-agent}. See docs/reference/helm.md.
+agent: {}

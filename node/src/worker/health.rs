@@ -27,7 +27,7 @@ impl Health {
 
     /// Serves the probes in the background until the process exits.
     pub(super) async fn listen(&self, address: SocketAddr) -> Result<()> {
-        let port = TcpListener::bind(address).await;
+        let port = TcpListener::bind(kedge_egress::bindable(address)).await;
         let port = port.with_context(|| format!("failed to listen on {address}"))?;
         let health = self.clone();
         kedge_task::spawn(async move {

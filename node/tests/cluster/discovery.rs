@@ -4,6 +4,7 @@
 use std::fs;
 use std::net::SocketAddr;
 
+use kedge::offline::{self, OfflineCommand};
 use kedge_rig::cluster::{Cluster, Topology};
 use kedge_rig::node::Node;
 use kedge_rig::wait;
@@ -85,6 +86,33 @@ async fn nodes_with_one_secret_become_one_cluster_and_stay_it() {
     exits_as_removed(&mut cluster.nodes[lost]).await;
     cluster.spawn(lost).unwrap();
     exits_as_removed(&mut cluster.nodes[lost]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_with_an_erased_directory_joins_the_recovered_cluster() {
+    let mut cluster = strangers(2).await;
+    for index in 0..2 {
+        cluster.spawn(index).unwrap();
+    }
+    cluster.wait_voters(2).await.unwrap();
+    write(&cluster.nodes[0].client, "first", "kept").await;
+
+    for node in &mut cluster.nodes {
+        node.process().kill();
+        node.process().wait(REQUEST_TIMEOUT).await.unwrap();
+    }
+    let recover = OfflineCommand::Recover {
+        data_dir: Some(cluster.nodes[0].data_dir()),
+        unsafe_single: true,
+    };
+    offline::run(recover, &mut Default::default(), &mut Vec::new()).unwrap();
+    fs::remove_dir_all(cluster.nodes[1].data_dir()).unwrap();
+
+    for index in 0..2 {
+        cluster.spawn(index).unwrap();
+    }
+    cluster.wait_voters(2).await.unwrap();
+    assert_eq!(read(&cluster.nodes[1].client, "first").await.as_deref(), Some("kept"));
 }
 
 #[tokio::test(flavor = "multi_thread")]

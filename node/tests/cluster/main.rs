@@ -4,6 +4,7 @@
 
 mod blobs;
 mod console;
+mod container;
 mod discovery;
 mod identity;
 mod keys;

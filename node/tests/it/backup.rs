@@ -9,7 +9,9 @@ use kedge_testkit::node::{PASSWORD, TestNode};
 use kedge_testkit::registry::FakeRegistry;
 use reqwest::StatusCode;
 use serde_json::json;
+use std::io::Write as _;
 use std::path::Path;
+use std::process::{Command, Output, Stdio};
 
 const PASSPHRASE: &str = "correct horse battery staple";
 const CANARY: &str = "canary-42d-not-a-real-password";
@@ -31,7 +33,8 @@ pub(crate) fn restore(file: &Path, data_dir: &Path) -> anyhow::Result<String> {
 fn restore_as(file: &Path, data_dir: &Path, drill: bool) -> anyhow::Result<String> {
     let verb = OfflineCommand::Restore {
         files: vec![file.to_owned()],
-        data_dir: data_dir.to_owned(),
+        data_dir: Some(data_dir.to_owned()),
+        config: None,
         passphrase_file: None,
         drill,
     };
@@ -115,6 +118,43 @@ async fn a_backup_is_for_administrators_and_needs_a_passphrase() {
         assert!(answer.text.contains(expect), "{}", answer.text);
         assert!(!answer.text.contains(PASSPHRASE));
     }
+}
+
+/// Runs `kedge restore` as in a pod, which has the data directory in its environment.
+fn restore_in_pod(data_dir: &Path, source: &Path, input: &[u8]) -> Output {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_kedge"));
+    command.arg("restore").arg(source).args(["--passphrase-file", "-"]);
+    command.env_clear().env("KEDGE_DATA_DIR", data_dir);
+    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+
+    let mut child = command.spawn().unwrap();
+    child.stdin.take().unwrap().write_all(input).unwrap();
+    child.wait_with_output().unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backup_is_restored_from_a_pipe_or_a_directory_but_never_over_data() {
+    let node = TestNode::start().await;
+    let backup = download(&node).await.bytes().await.unwrap();
+    let passphrase = format!("{PASSPHRASE}\n").into_bytes();
+
+    let volume = tempfile::tempdir().unwrap();
+    let data_dir = volume.path().join("data");
+    let piped = restore_in_pod(&data_dir, Path::new("-"), &[&passphrase, &backup[..]].concat());
+    assert!(piped.status.success(), "{piped:?}");
+    assert_eq!(std::fs::read_dir(volume.path()).unwrap().count(), 1, "the copy is deleted");
+
+    let backups = node.path("scheduled");
+    std::fs::create_dir(&backups).unwrap();
+    std::fs::write(backups.join("kedge-00112233-20270101T000000Z.kedge"), "older").unwrap();
+    std::fs::write(backups.join("kedge-00112233-20270102T000000Z.kedge"), backup).unwrap();
+
+    let identity = kedge_cluster::identity_of(&data_dir).unwrap();
+    assert!(!restore_in_pod(&data_dir, &backups, &passphrase).status.success());
+    assert_eq!(kedge_cluster::identity_of(&data_dir).unwrap(), identity);
+
+    let newest = restore_in_pod(&volume.path().join("other"), &backups, &passphrase);
+    assert!(newest.status.success(), "{newest:?}");
 }
 
 /// Backs up and stops `node`, restores the backup and starts the result.

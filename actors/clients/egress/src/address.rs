@@ -8,6 +8,19 @@ use std::str::FromStr;
 use std::sync::Arc;
 use url::{Host, Url};
 
+/// Returns the address for a server to bind. `[::]` includes IPv4, and becomes `0.0.0.0` if the kernel
+/// has no IPv6, so that one setting works on all hosts.
+#[must_use]
+pub fn bindable(address: SocketAddr) -> SocketAddr {
+    let lacks_ipv6 = || std::net::UdpSocket::bind((Ipv6Addr::UNSPECIFIED, 0)).is_err();
+
+    if address.ip() == Ipv6Addr::UNSPECIFIED && lacks_ipv6() {
+        (Ipv4Addr::UNSPECIFIED, address.port()).into()
+    } else {
+        address
+    }
+}
+
 /// An address range in CIDR notation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Network {

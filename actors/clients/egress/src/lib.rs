@@ -19,7 +19,7 @@ mod proxy_config;
 pub mod signature;
 mod tls;
 
-pub use address::{BlockedAddress, Network, NetworkError, Rules};
+pub use address::{BlockedAddress, Network, NetworkError, Rules, bindable};
 pub use client::{Client, HEADERS_MAX, Options, Reach, SetupError};
 pub use fault::{Fault, FaultKind, label};
 pub use identity::ClientIdentity;

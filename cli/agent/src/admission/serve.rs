@@ -3,8 +3,8 @@
 use super::{AdmissionHandler, Reply};
 use crate::Logger;
 use crate::limits::{
-    CONNECTIONS_MAX, HANDSHAKE_TIMEOUT, REVIEW_BYTES_MAX, REVIEW_TIMEOUT, REVIEW_TIMEOUT_MARGIN,
-    REVIEW_TIMEOUT_MAX,
+    CONNECTIONS_MAX, DRAIN_WAIT, HANDSHAKE_TIMEOUT, REVIEW_BYTES_MAX, REVIEW_TIMEOUT,
+    REVIEW_TIMEOUT_MARGIN, REVIEW_TIMEOUT_MAX,
 };
 use http::header::{AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE};
 use http::{Method, Request, Response, StatusCode};
@@ -13,6 +13,7 @@ use hyper::body::{Body, Bytes, Incoming};
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use hyper_util::server::conn::auto::Builder;
+use hyper_util::server::graceful::{GracefulShutdown, Watcher};
 use rustls::ServerConfig;
 use rustls_pki_types::pem::PemObject as _;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
@@ -59,7 +60,7 @@ impl Server {
         key: PathBuf,
     ) -> Result<Self, ServerError> {
         let tls = config(&certificate, &key)?;
-        let port = TcpListener::bind(address).await;
+        let port = TcpListener::bind(kedge_egress::bindable(address)).await;
         let port = port.map_err(|source| ServerError::Port { address, source })?;
         Ok(Self { port, files: (certificate, key), tls })
     }
@@ -69,8 +70,34 @@ impl Server {
         self.port.local_addr()
     }
 
-    /// Serves until dropped. A changed certificate takes effect within 30 seconds.
-    pub async fn run(mut self, handler: AdmissionHandler, logger: Logger) {
+    /// Serves until a few seconds after `stop`, in which Kubernetes removes the pod from its Service. Then
+    /// finishes the running reviews.
+    pub async fn run(
+        self,
+        handler: AdmissionHandler,
+        logger: Logger,
+        stop: impl Future<Output = ()>,
+    ) {
+        let connections = GracefulShutdown::new();
+        let drained = async {
+            stop.await;
+            tokio::time::sleep(DRAIN_WAIT).await;
+        };
+
+        tokio::select! {
+            () = self.accept(handler, logger, &connections) => {}
+            () = drained => {}
+        }
+        let _ = tokio::time::timeout(REVIEW_TIMEOUT, connections.shutdown()).await;
+    }
+
+    /// Accepts connections until dropped. A changed certificate takes effect within 30 seconds.
+    async fn accept(
+        mut self,
+        handler: AdmissionHandler,
+        logger: Logger,
+        connections: &GracefulShutdown,
+    ) {
         let room = Arc::new(Semaphore::new(CONNECTIONS_MAX));
         let mut reload = tokio::time::interval(CERTIFICATE_RELOAD_INTERVAL);
         loop {
@@ -91,8 +118,9 @@ impl Server {
             // Close connections over the limit; the API server reconnects.
             let Ok(place) = Arc::clone(&room).try_acquire_owned() else { continue };
             let (tls, handler) = (TlsAcceptor::from(Arc::clone(&self.tls)), handler.clone());
+            let watcher = connections.watcher();
             tokio::spawn(async move {
-                handle_connection(stream, tls, handler).await;
+                handle_connection(stream, tls, handler, watcher).await;
                 drop(place);
             });
         }
@@ -117,7 +145,12 @@ fn config(certificate: &Path, key: &Path) -> Result<Arc<ServerConfig>, ServerErr
     Ok(Arc::new(config))
 }
 
-async fn handle_connection(stream: TcpStream, tls: TlsAcceptor, handler: AdmissionHandler) {
+async fn handle_connection(
+    stream: TcpStream,
+    tls: TlsAcceptor,
+    handler: AdmissionHandler,
+    watcher: Watcher,
+) {
     let _ = stream.set_nodelay(true);
     let Ok(Ok(stream)) = tokio::time::timeout(HANDSHAKE_TIMEOUT, tls.accept(stream)).await else {
         return;
@@ -126,9 +159,10 @@ async fn handle_connection(stream: TcpStream, tls: TlsAcceptor, handler: Admissi
         let handler = handler.clone();
         async move { Ok::<_, Infallible>(answer(&handler, request).await) }
     });
+    let builder = Builder::new(TokioExecutor::new());
+
     // Errors from client disconnects are ignored.
-    let _ =
-        Builder::new(TokioExecutor::new()).serve_connection(TokioIo::new(stream), service).await;
+    let _ = watcher.watch(builder.serve_connection(TokioIo::new(stream), service)).await;
 }
 
 async fn answer(handler: &AdmissionHandler, request: Request<Incoming>) -> Response<Full<Bytes>> {

@@ -48,7 +48,11 @@ pub(crate) struct KubernetesArgs {
     cache_ttl: u64,
 }
 
-pub(super) async fn run(session: &Session, args: KubernetesArgs) -> Result<(), Failure> {
+pub(super) async fn run(
+    session: &Session,
+    args: KubernetesArgs,
+    stop: impl Future<Output = ()>,
+) -> Result<(), Failure> {
     let voice = agent_logger(session.ui);
     let (access, namespace) = match &args.kubeconfig {
         Some(path) => (
@@ -74,7 +78,7 @@ pub(super) async fn run(session: &Session, args: KubernetesArgs) -> Result<(), F
                 true => format!("serving admission on port {}", address.port()),
                 false => format!("serving admission at https://{address}"),
             });
-            Some(server.run(desk, voice.clone()))
+            Some((server, desk))
         }
         (_, _, _) => None,
     };
@@ -88,10 +92,23 @@ pub(super) async fn run(session: &Session, args: KubernetesArgs) -> Result<(), F
         interval: args.scope.interval(),
     };
     let nodes = args.scope.nodes(session)?;
-    let agent = kedge_agent::kubernetes::run(options, nodes, voice);
-    match served {
-        Some(served) => tokio::join!(agent, served).0,
-        None => agent.await,
+
+    let Some((server, desk)) = served else {
+        return tokio::select! {
+            ended = kedge_agent::kubernetes::run(options, nodes, voice) => ended.map_err(Failure::error),
+            () = stop => Ok(()),
+        };
+    };
+
+    // Admission continues if the inventory has failed.
+    let inventory = async {
+        if let Err(error) = kedge_agent::kubernetes::run(options, nodes, voice.clone()).await {
+            session.ui.warn(&format!("the inventory has stopped: {error}"));
+        }
+        std::future::pending().await
+    };
+    tokio::select! {
+        never = inventory => never,
+        () = server.run(desk, voice.clone(), stop) => Ok(()),
     }
-    .map_err(Failure::error)
 }

@@ -11,7 +11,8 @@ use std::fs::{self, File};
 use std::io::{ErrorKind, Write as _};
 use std::path::{Path, PathBuf};
 
-const MANIFESTS: &str = include_str!("agent.yaml");
+const MANIFESTS: &str = include_str!("../../../../node/package/chart/templates/_agent.tpl");
+const RESOURCES: &str = "{requests: {cpu: 50m, memory: 64Mi}, limits: {memory: 256Mi}}";
 
 const NOTES: &str = "\
 With a certificate, the agent also serves admission, using cached decisions during a kedge outage:
@@ -100,7 +101,7 @@ pub(super) async fn print(session: &Session, args: AgentArgs) -> Result<(), Fail
     let node = args.node.clone().unwrap_or_else(|| client.node().to_owned());
     let authority = authority.unwrap_or_default();
     let values = values(&args, &node, &authority, made.key.expose(), issued.as_ref());
-    session.out.print(fill(MANIFESTS, &values)?.as_bytes())?;
+    session.out.print(fill(MANIFESTS, &values)?.trim_start().as_bytes())?;
     if let Some(path) = &args.new_certificate {
         let (name, namespace, path) = (&args.name, &args.namespace, path.display());
         session.ui.note(&format!(
@@ -140,7 +141,7 @@ fn values(
     let cache_ttl = args.cache_ttl.map(|seconds| seconds.to_string());
     let mut arguments = vec!["agent", "kubernetes", "--cluster", &args.cluster];
     if secret.is_some() {
-        let admission = ["--admission", "0.0.0.0:8443", "--certificate", "/certificate/tls.crt"];
+        let admission = ["--admission", "[::]:8443", "--certificate", "/certificate/tls.crt"];
         arguments.extend(admission.into_iter().chain(["--key", "/certificate/tls.key"]));
         arguments.extend(cache_ttl.iter().flat_map(|seconds| ["--cache-ttl", seconds.as_str()]));
     }
@@ -148,15 +149,23 @@ fn values(
     // Two replicas let one serve admission while the other is rescheduled. Their duplicate reports
     // are harmless.
     let replicas = if secret.is_some() { "2" } else { "1" };
-    let authority = if authority.is_empty() { String::new() } else { quoted(authority) };
+    let authority = Some(authority).filter(|pem| !pem.is_empty());
+    let authority_volume = authority.map(|_| format!("secret: {{secretName: {}}}", args.name));
+    let pull_secrets =
+        args.pull_secret.as_deref().map(|name| format!("[{{name: {}}}]", quoted(name)));
+
     let own = [
         ("name", args.name.clone()),
         ("namespace", args.namespace.clone()),
         ("key", quoted(key)),
-        ("authority", authority),
+        ("secret", args.name.clone()),
+        ("authority", authority.map(quoted).unwrap_or_default()),
+        ("authority_volume", authority_volume.unwrap_or_default()),
+        ("user_id", values[".Values.userId"].clone()),
+        ("resources", RESOURCES.to_owned()),
         ("replicas", replicas.to_owned()),
         ("image", quoted(args.image.as_deref().unwrap_or_default())),
-        ("pull_secret", args.pull_secret.as_deref().map(quoted).unwrap_or_default()),
+        ("pull_secrets", pull_secrets.unwrap_or_default()),
         ("openshift", args.openshift.to_string()),
         ("arguments", serde_json::Value::from(arguments).to_string()),
         ("url", quoted(node)),
@@ -165,7 +174,7 @@ fn values(
         ("tls_certificate", issued.map(|it| quoted(&it.certificate)).unwrap_or_default()),
         ("tls_key", issued.map(|it| quoted(&it.key)).unwrap_or_default()),
     ];
-    values.extend(own.map(|(name, value)| (name.to_owned(), value)));
+    values.extend(own.map(|(name, value)| (format!(".{name}"), value)));
     values
 }
 
@@ -215,7 +224,7 @@ mod tests {
         assert!(yaml::document(secret).is_ok() && secret.contains("name: kedge-agent-tls\n"));
         assert!(secret.contains(&format!("tls.crt: {}", quoted(&issued.certificate))));
         assert!(secret.contains(&format!("tls.key: {}", quoted(&issued.key))));
-        for part in ["{secretName: kedge-agent-tls}", "0.0.0.0:8443", "kind: Service\n"] {
+        for part in ["{secretName: kedge-agent-tls}", "[::]:8443", "kind: Service\n"] {
             assert!(text.contains(part), "{part}");
         }
         let again = issue(&args, &path).err().unwrap();
@@ -225,7 +234,7 @@ mod tests {
 
     #[test]
     fn manifests_are_valid_yaml_and_reflect_the_flags() {
-        for (certificate, authority, count) in [(None, "", 5), (Some("tls"), "a\nb\n", 6)] {
+        for (certificate, authority, count) in [(None, "", 5), (Some("tls"), "a\nb\n", 7)] {
             let text = manifests(certificate, authority);
             let documents: Vec<_> = text.split("---\n").collect();
             assert_eq!(documents.len(), count, "{text}");
@@ -235,8 +244,7 @@ mod tests {
                 assert!(read.field("kind").is_some(), "{document}");
             }
             assert!(text.contains(r#""it's \"prod\"""#), "{text}");
-            for part in ["0.0.0.0:8443", r#""--cache-ttl","60""#, "validatingwebhookconfigurations"]
-            {
+            for part in ["[::]:8443", r#""--cache-ttl","60""#, "validatingwebhookconfigurations"] {
                 assert_eq!(text.contains(part), certificate.is_some(), "{part}");
             }
             assert_eq!(text.contains("KEDGE_CACERT"), !authority.is_empty());

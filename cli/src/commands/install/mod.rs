@@ -126,12 +126,11 @@ fn kubernetes(args: &KubernetesArgs) -> Result<String, Failure> {
     for row in &args.set {
         set(&mut facts, row)?;
     }
-    let count: u32 = facts[".Values.replicas"].parse().unwrap_or_default();
-    if !matches!(count, 1 | 3 | 5) {
+    let Ok(count @ (0 | 1 | 3 | 5)) = facts[".Values.replicas"].parse::<u32>() else {
         return Err(Failure::usage(
-            "replicas must be 1, 3 or 5; an even number adds no fault tolerance",
+            "replicas must be 1, 3 or 5, or 0 to stop all nodes; an even number adds no fault tolerance",
         ));
-    }
+    };
     let user = facts[".Values.userId"].parse::<i32>().ok().filter(|id| *id > 0);
     let user = user.ok_or_else(|| Failure::usage("userId must be from 1 to 2147483647"))?;
     facts.insert("include \"kedge.userId\" .".into(), user.to_string());
@@ -140,6 +139,7 @@ fn kubernetes(args: &KubernetesArgs) -> Result<String, Failure> {
         (0..count).map(|index| format!("{name}-{index}.{name}-peers:8229")).collect();
     facts.insert("include \"kedge.seeds\" .".into(), seeds.join(","));
     facts.insert("include \"kedge.baseUrl\" . | quote".into(), quoted(&base_url(args, &facts)));
+    facts.insert("(include \"kedge.hasBackendProtocol\" .)".into(), String::new());
     fill(KUBERNETES, &with_image(facts))
 }
 
@@ -227,12 +227,30 @@ mod tests {
     fn nodes_know_each_other_and_values_count() {
         let text = rendered(&[]).unwrap();
         assert!(text.contains(
-            "value: \"kedge-0.kedge-peers:8229,kedge-1.kedge-peers:8229,kedge-2.kedge-peers:8229\""
+            "seeds: \"kedge-0.kedge-peers:8229,kedge-1.kedge-peers:8229,kedge-2.kedge-peers:8229\""
         ));
         assert!(text.contains("namespace: security") && !text.contains("ServiceMonitor"));
         let text = rendered(&["replicas=1", "monitor=true", "tlsSecret=kedge-tls"]).unwrap();
         assert!(text.contains("replicas: 1\n") && text.contains("kind: ServiceMonitor"));
         assert!(text.contains("scheme: HTTPS}") && text.contains("secretName: kedge-tls"));
+    }
+
+    #[test]
+    fn scaling_and_maintenance_leave_the_pod_template_unchanged() {
+        let template =
+            |rows: &[&str]| rendered(rows).unwrap().split_once("  template:").unwrap().1.to_owned();
+
+        assert_eq!(template(&["replicas=0", "maintenance=true"]), template(&["replicas=5"]));
+    }
+
+    #[test]
+    fn manual_scaling_needs_no_access_to_kubernetes() {
+        let text = rendered(&["manualScaling=true"]).unwrap();
+
+        for part in ["kind: Role", "serviceAccountToken", "KEDGE_STATEFUL_SET"] {
+            assert!(rendered(&[]).unwrap().contains(part), "{part}");
+            assert!(!text.contains(part), "{part}");
+        }
     }
 
     #[test]
@@ -252,9 +270,9 @@ mod tests {
         let text = rendered(&[]).unwrap();
         assert!(text.contains("runAsUser: 10001") && !text.contains("serviceAccountName"));
         let text = rendered(&["openshift=true", "serviceAccount=own"]).unwrap();
-        assert!(!text.contains("10001") && text.contains("kind: ServiceAccount"));
+        assert!(!text.contains("10001") && text.contains("\nkind: ServiceAccount"));
         let text = rendered(&["serviceAccount=own", "serviceAccountExists=true"]).unwrap();
-        assert!(text.contains("serviceAccountName") && !text.contains("kind: ServiceAccount"));
+        assert!(text.contains("serviceAccountName") && !text.contains("\nkind: ServiceAccount"));
     }
 
     #[test]

@@ -1,7 +1,8 @@
 //! Renders the Helm chart's templates without Helm.
 //!
 //! Supports only the syntax that our templates use: values, `if`, `if not`, `with`, `else`, `end`,
-//! and the hyphen that trims whitespace before an action. The output matches `helm template`.
+//! and the hyphen that trims whitespace before an action. The output matches `helm template`. A `define` is
+//! rendered in place.
 
 use std::collections::BTreeMap;
 
@@ -47,6 +48,7 @@ pub(super) fn render(template: &str, facts: &TemplateValues) -> Result<String, S
                 Some(name) => is_shown && !is_set(value(name)?),
                 None => is_shown && is_set(value(name)?),
             }),
+            Some(("define", _)) => blocks.push(true),
             None if action == "else" => {
                 let block = blocks.last_mut().ok_or("else without if")?;
                 *block = !*block;

@@ -63,11 +63,20 @@ pub fn check_password(password: &str) -> Result<(), AppError> {
     )))
 }
 
-fn verify(password: &[u8], stored: &str) -> bool {
-    match PasswordHash::new(stored) {
-        Ok(hash) => Argon2::default().verify_password(password, &hash).is_ok(),
-        Err(_) => false,
-    }
+/// Removes the final line break that `kubectl create secret --from-file` includes in a Secret.
+#[must_use]
+pub fn without_line_break(password: &str) -> &str {
+    password.strip_suffix('\n').map_or(password, |line| line.strip_suffix('\r').unwrap_or(line))
+}
+
+/// Also accepts a final line break, because a client may read the same Secret as the node. Earlier releases
+/// stored the hash with it.
+fn verify(password: &str, stored: &str) -> bool {
+    let Ok(hash) = PasswordHash::new(stored) else { return false };
+    let matches = |text: &str| Argon2::default().verify_password(text.as_bytes(), &hash).is_ok();
+
+    let line = without_line_break(password);
+    matches(password) || (line != password && matches(line))
 }
 
 /// The cache key of a login: a hash of the user, password, stored hash and source network. Without
@@ -248,7 +257,8 @@ impl Passwords {
         attempt: InFlight,
     ) -> Result<bool, AppError> {
         let usable = stored.filter(|stored| *stored != NO_PASSWORD);
-        let (password, exists) = (password.as_bytes().to_vec(), usable.is_some());
+        let password = password.to_owned();
+        let exists = usable.is_some();
         let stored = usable.unwrap_or(DUMMY_HASH).to_owned();
         // The blocking task counts the result, so a guess counts even if the client disconnects.
         let check = move || {
@@ -361,7 +371,7 @@ mod tests {
         let parameters = |text: &str| text.split('$').take(4).collect::<Vec<_>>().join("$");
         assert_eq!(parameters(&real), parameters(DUMMY_HASH));
         assert!(PasswordHash::new(DUMMY_HASH).is_ok(), "the dummy hash costs the same work");
-        assert!(!verify(b"", DUMMY_HASH));
+        assert!(!verify("", DUMMY_HASH));
     }
 
     #[tokio::test]
@@ -494,5 +504,14 @@ mod tests {
         let result = check("secret", attacker).await;
         assert!(matches!(result, Err(AppError::Throttled { .. })), "{result:?}");
         assert!(check("secret", home).await.is_ok());
+    }
+
+    #[test]
+    fn a_final_line_break_is_optional_unless_it_is_part_of_the_hash() {
+        let without = hash_password("password").unwrap();
+        assert!(verify("password\r\n", &without));
+        assert!(!verify("password\n\n", &without));
+
+        assert!(verify("password\n", &hash_password("password\n").unwrap()));
     }
 }

@@ -20,8 +20,27 @@
 {{- $url := .Values.baseUrl | default ((.Values.config).app).base_url }}
 {{- if $url }}{{ $url }}
 {{- else if .Values.ingressHost }}http{{ if .Values.ingressTlsSecret }}s{{ end }}://{{ .Values.ingressHost }}
-{{- else }}http{{ if .Values.tlsSecret }}s{{ end }}://{{ .Release.Name }}.{{ .Release.Namespace }}.svc:8228
+{{- else }}{{ include "kedge.serviceUrl" . }}
 {{- end }}
+{{- end }}
+
+{{/* Not empty if the user has chosen the protocol between the ingress controller and the nodes. */}}
+{{- define "kedge.hasBackendProtocol" -}}
+{{- range $name, $_ := .Values.ingressAnnotations }}
+{{- if regexMatch "/(backend-protocol|server-ssl)$" $name }}true{{ end }}
+{{- end }}
+{{- end }}
+
+{{/* Writes (list CPU MEMORY_REQUEST MEMORY_LIMIT RESOURCES). RESOURCES overrides single values. */}}
+{{- define "kedge.resources" -}}
+{{- $requests := dict "cpu" (index . 0) "memory" (index . 1) }}
+{{- $defaults := dict "requests" $requests "limits" (dict "memory" (index . 2)) }}
+{{- mergeOverwrite $defaults (last . | default dict) | toJson }}
+{{- end }}
+
+{{/* The URL at which pods reach the nodes. */}}
+{{- define "kedge.serviceUrl" -}}
+http{{ if .Values.tlsSecret }}s{{ end }}://{{ .Release.Name }}.{{ .Release.Namespace }}.svc:8228
 {{- end }}
 
 {{/*

@@ -20,3 +20,16 @@
 {{- fail "extraEnv: KEDGE_BASE_URL is set by the chart; use baseUrl" }}
 {{- end }}
 {{- end }}
+{{- if and (hasKey .Values "enabled") (not .Values.enabled) }}
+{{- fail "enabled=false has an effect only in a parent chart; add `condition: kedge.enabled` to its dependency on kedge" }}
+{{- end }}
+
+{{/* The pods of an earlier chart stop without leaving the cluster. `helm template` finds no pods. */}}
+{{- if and (gt (int .Values.replicas) 0) (not .Values.manualScaling) }}
+{{- range $ordinal := untilStep (int .Values.replicas) 5 1 }}
+{{- $pod := lookup "v1" "Pod" $.Release.Namespace (printf "%s-%d" $.Release.Name $ordinal) }}
+{{- if and $pod (not $pod.metadata.deletionTimestamp) (not (contains "KEDGE_STATEFUL_SET" (toJson $pod.spec))) }}
+{{- fail (printf "pod %s cannot leave the cluster by itself; upgrade with the current number of replicas, wait for the rollout, and then scale down" $pod.metadata.name) }}
+{{- end }}
+{{- end }}
+{{- end }}

@@ -1,3 +1,39 @@
+# A pod reads these values when it starts, so a change restarts no pod.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ .Release.Name }}-startup
+  namespace: {{ .Release.Namespace }}
+  labels: {app.kubernetes.io/name: kedge, app.kubernetes.io/instance: {{ .Release.Name }}}
+data:
+  seeds: "{{ include "kedge.seeds" . }}"
+  maintenance: "{{ if .Values.maintenance }}true{{ else }}false{{ end }}"
+{{- if not .Values.manualScaling }}
+---
+# A stopping node reads the number of replicas, to learn whether it must leave the cluster.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: {{ .Release.Name }}-scale
+  namespace: {{ .Release.Namespace }}
+rules:
+  - apiGroups: [apps]
+    resources: [statefulsets/scale]
+    resourceNames: [{{ .Release.Name }}]
+    verbs: [get]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: {{ .Release.Name }}-scale
+  namespace: {{ .Release.Namespace }}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ .Release.Name }}-scale}
+subjects:
+  - kind: ServiceAccount
+    name: "{{ if .Values.serviceAccount }}{{ .Values.serviceAccount }}{{ else }}default{{ end }}"
+    namespace: {{ .Release.Namespace }}
+{{- end }}
+---
 apiVersion: v1
 kind: Service
 metadata:
@@ -14,7 +50,7 @@ spec:
   {{- end }}
   selector: {app.kubernetes.io/name: kedge, app.kubernetes.io/instance: {{ .Release.Name }}}
   ports:
-    - {name: api, port: 8228, targetPort: api}
+    - {name: api, port: 8228, targetPort: api{{ if .Values.tlsSecret }}, appProtocol: https{{ end }}}
 ---
 # DNS names for peer discovery, which happens before the nodes are ready.
 apiVersion: v1
@@ -77,7 +113,8 @@ spec:
       automountServiceAccountToken: false
       # Service links would add KEDGE_* variables that are not settings.
       enableServiceLinks: false
-      terminationGracePeriodSeconds: 60
+      # A restart takes seconds. A node that leaves the cluster first hands over its blobs.
+      terminationGracePeriodSeconds: 600
       securityContext:
         runAsNonRoot: true
         {{- if not .Values.openshift }}
@@ -85,7 +122,7 @@ spec:
         runAsGroup: {{ include "kedge.userId" . }}
         fsGroup: {{ include "kedge.userId" . }}
         {{- end }}
-        # With Always, each restart would make the keys group-readable, which a node rejects.
+        # With Always, each restart would change the permissions of every file.
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile: {type: RuntimeDefault}
       topologySpreadConstraints:
@@ -123,12 +160,20 @@ spec:
           env:
             - name: KEDGE_NODE_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
+            - name: KEDGE_LISTEN
+              value: "[::]:8228"
             - name: KEDGE_PEER_LISTEN
-              value: "0.0.0.0:8229"
+              value: "[::]:8229"
             - name: KEDGE_PEER_ADVERTISE
               value: "$(KEDGE_NODE_NAME).{{ .Release.Name }}-peers:8229"
             - name: KEDGE_PEER_SEEDS
-              value: "{{ include "kedge.seeds" . }}"
+              valueFrom: {configMapKeyRef: {name: {{ .Release.Name }}-startup, key: seeds}}
+            - name: KEDGE_MAINTENANCE
+              valueFrom: {configMapKeyRef: {name: {{ .Release.Name }}-startup, key: maintenance}}
+            {{- if not .Values.manualScaling }}
+            - name: KEDGE_STATEFUL_SET
+              value: {{ .Release.Namespace }}/{{ .Release.Name }}
+            {{- end }}
             - name: KEDGE_CLUSTER_SECRET_FILE
               value: /etc/kedge/secret/cluster-secret
             - name: KEDGE_ADMIN_PASSWORD
@@ -166,13 +211,19 @@ spec:
             initialDelaySeconds: 10
             periodSeconds: 10
             failureThreshold: 6
+            terminationGracePeriodSeconds: 60
+          # Admission needs no quorum, so a node that loses it stays in the Service for an hour.
           readinessProbe:
-            httpGet: {path: /readyz, port: api, scheme: {{ if .Values.tlsSecret }}HTTPS{{ else }}HTTP{{ end }}}
+            httpGet: {path: "/readyz?stale=ok", port: api, scheme: {{ if .Values.tlsSecret }}HTTPS{{ else }}HTTP{{ end }}}
             periodSeconds: 5
             timeoutSeconds: 3
           resources:
+            {{- with .Values.resources }}
+            {{- include "kedge.resources" (list $.Values.cpu $.Values.memory $.Values.memory .) | nindent 12 }}
+            {{- else }}
             requests: {cpu: {{ .Values.cpu }}, memory: {{ .Values.memory }}}
             limits: {memory: {{ .Values.memory }}}
+            {{- end }}
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -181,6 +232,9 @@ spec:
             - {name: data, mountPath: /var/lib/kedge}
             - {name: scratch, mountPath: /tmp}
             - {name: secret, mountPath: /etc/kedge/secret, readOnly: true}
+            {{- if not .Values.manualScaling }}
+            - {name: kube-api, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, readOnly: true}
+            {{- end }}
             {{- if .Values.tlsSecret }}
             - {name: tls, mountPath: /etc/kedge/tls, readOnly: true}
             {{- end }}
@@ -201,6 +255,13 @@ spec:
             secretName: {{ .Values.secret }}
             defaultMode: 0440
             items: [{key: cluster-secret, path: cluster-secret}]
+        {{- if not .Values.manualScaling }}
+        - name: kube-api
+          projected:
+            sources:
+              - serviceAccountToken: {path: token}
+              - configMap: {name: kube-root-ca.crt, items: [{key: ca.crt, path: ca.crt}]}
+        {{- end }}
         {{- if .Values.tlsSecret }}
         - name: tls
           secret: {secretName: {{ .Values.tlsSecret }}, defaultMode: 0440}
@@ -290,9 +351,21 @@ metadata:
   name: {{ .Release.Name }}
   namespace: {{ .Release.Namespace }}
   labels: {app.kubernetes.io/name: kedge, app.kubernetes.io/instance: {{ .Release.Name }}}
+  {{- if .Values.tlsSecret }}
+  annotations:
+    {{- with .Values.ingressAnnotations }}
+    {{- toYaml . | nindent 4 }}
+    {{- end }}
+    {{- if not (include "kedge.hasBackendProtocol" .) }}
+    nginx.ingress.kubernetes.io/backend-protocol: HTTPS
+    alb.ingress.kubernetes.io/backend-protocol: HTTPS
+    haproxy.org/server-ssl: "true"
+    {{- end }}
+  {{- else }}
   {{- with .Values.ingressAnnotations }}
   annotations:
     {{- toYaml . | nindent 4 }}
+  {{- end }}
   {{- end }}
 spec:
   {{- if .Values.ingressClass }}

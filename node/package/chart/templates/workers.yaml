@@ -1,6 +1,6 @@
 {{- with .Values.workers }}
-{{- $scheme := empty $.Values.tlsSecret | ternary "http" "https" }}
-{{- $url := .url | default (printf "%s://%s.%s.svc:8228" $scheme $.Release.Name $.Release.Namespace) }}
+{{- $url := .url | default (include "kedge.serviceUrl" $) }}
+{{- $memory := .memory | default "2Gi" }}
 {{- if and (hasPrefix "http:" $url) (not .allowHttp) }}
 {{- fail "workers would receive registry credentials over plain HTTP; set tlsSecret, an HTTPS workers.url, or workers.allowHttp" }}
 {{- end }}
@@ -46,7 +46,7 @@ spec:
             - worker
             - {{ print "--url=" $url | quote }}
             - --config=/etc/kedge/config/kedge.toml
-            - --health-listen=0.0.0.0:8228
+            - "--health-listen=[::]:8228"
             {{- if .allowHttp }}
             - --allow-http
             {{- end }}
@@ -72,9 +72,7 @@ spec:
           readinessProbe:
             httpGet: {path: /readyz, port: health}
             timeoutSeconds: 3
-          resources:
-            requests: {cpu: {{ .cpu | default 1 }}, memory: {{ .memory | default "2Gi" }}}
-            limits: {memory: {{ .memory | default "2Gi" }}}
+          resources: {{ include "kedge.resources" (list (.cpu | default 1) $memory $memory .resources) }}
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
