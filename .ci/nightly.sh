@@ -69,6 +69,8 @@ for_each_part() { # FUNCTION
     .ci/packages/manifests.sh "$dir/packages"
   $part cluster packages "namespaces $kubernetes kube-controller-manager traefik socat ip moto_server $registry" \
     .ci/packages/cluster/guides.py "$dir/packages"
+  $part operations packages "namespaces $kubernetes kube-controller-manager traefik socat ip moto_server $registry" \
+    .ci/packages/cluster/operations.py "$dir/packages"
   $part containers packages "namespaces $podman docker-compose openssl" .ci/packages/containers.sh "$dir/packages"
   $part upgrade packages '' dist upgrade_from_releases
   $part backups packages 'curl python3-venv' dist .ci/backups.sh

@@ -15,6 +15,7 @@ Process = subprocess.Popen[bytes]
 REPOSITORY = Path(__file__).resolve().parents[3]
 API = "10.244.0.1"
 HOSTS = {"kedge.example.com": API, "registry.example.com": "10.244.0.2", "aws.example.com": "10.244.0.3"}
+SERVICES = ["kedge.kedge.svc", "kedge-agent.kedge.svc", *(f"kedge-{index}.kedge-peers" for index in range(5))]
 TIMEOUT_S = 300
 
 
@@ -67,8 +68,9 @@ class Cluster:
         self.run("ip link add pods address 02:00:00:00:00:01 up type bridge")
         for address in HOSTS.values():
             self.run(f"ip address add {address}/16 dev pods")
+        self.run("ip address add fd00::ffff/64 dev pods nodad")
         new = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 2"
-        names = ",".join([f"IP:{API}", *(f"DNS:{name}" for name in HOSTS)])
+        names = ",".join([f"IP:{API}", *(f"DNS:{name}" for name in [*HOSTS, *SERVICES])])
         token = secrets.token_hex(16)
         self.run(f"""{new} -subj /CN=ca -keyout ca.key -out ca.pem
             {new} -subj /CN=server -addext subjectAltName={names} -addext basicConstraints=CA:FALSE \
@@ -83,6 +85,7 @@ class Cluster:
         server = f"""kube-apiserver --etcd-servers http://127.0.0.1:2379 --bind-address {API} --advertise-address {API}
             --tls-cert-file tls.crt --tls-private-key-file tls.key --token-auth-file tokens --client-ca-file ca.pem
             --authorization-mode RBAC --service-cluster-ip-range 10.0.0.0/24 --service-account-issuer kedge
+            --enable-aggregator-routing
             --service-account-key-file accounts.key --service-account-signing-key-file accounts.key"""
         self.start("api", server.split())
         until(lambda: self.attempt("kubectl get --raw /readyz").returncode == 0, "the API server")

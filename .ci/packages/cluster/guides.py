@@ -13,6 +13,7 @@ import re
 import sys
 import tempfile
 import textwrap
+from collections.abc import Callable
 from pathlib import Path
 
 import agents
@@ -39,12 +40,14 @@ def check_rendering(cluster: Cluster) -> None:
         "extraEnv[0].name=KEDGE_BASE_URL": "use baseUrl",
         "baseUrl=kedge.example.com": "baseUrl",
         "userId=0": "userId",
+        "enabled=false": "parent chart",
     }.items():
         assert message in cluster.attempt(f"helm template {CHART} --set '{value}'").stderr, value
     cluster.run(f"helm lint --strict {CHART} --values {VALUES}")
     for values in (
         "tlsSecret=tls userId=1000680000 serviceAccount=own caConfigMap=ca caKey=bundle serviceType=NodePort",
         "openshift=true ingressHost=a.example ingressClass=c ingressTlsSecret=tls priorityClassName=high",
+        "replicas=0 maintenance=true manualScaling=true ingressHost=a.example tlsSecret=tls",
         "baseUrl=https://b.example ingressHost=a.example serviceAccount=own serviceAccountExists=true",
     ):
         flags = " ".join(f"--set {value}" for value in values.split())
@@ -59,6 +62,8 @@ def check_upgrade(cluster: Cluster, kubelet: Kubelet) -> None:
     cluster.run("helm install kedge node/package/chart --set image=registry.example.com/kedge")
     kubelet.rollout()
     cluster.run("kedgectl account add before-upgrade")
+    refusal = cluster.attempt(f"helm upgrade kedge {CHART} --reuse-values --set replicas=1").stderr
+    assert "cannot leave the cluster by itself" in refusal, refusal
     for command in (
         f"upgrade kedge {CHART} --reuse-values --values {VALUES} --set serviceAccount=own",
         "rollback kedge 1",
@@ -140,9 +145,9 @@ def check(cluster: Cluster, packages: Path) -> None:
     agents.check(cluster, kubelet)
 
 
-def main() -> None:
+def main(check: Callable[[Cluster, Path], None], usage: str | None) -> None:
     if len(sys.argv) != 2:
-        sys.exit(__doc__)
+        sys.exit(usage)
     if "IN_OWN_NAMESPACES" not in os.environ:
         os.environ["IN_OWN_NAMESPACES"] = "1"
         os.execvp("unshare", ["unshare", "--net", "--mount", sys.executable, "-u", *sys.argv])
@@ -157,4 +162,4 @@ def main() -> None:
 
 
 if __name__ == "__main__":
-    main()
+    main(check, __doc__)

@@ -10,13 +10,25 @@ import os
 import re
 import shlex
 import tarfile
+import time
+from collections.abc import Callable
 from pathlib import Path
 
 from control_plane import API, HOSTS, REPOSITORY, Cluster, Json, Process, hosts_file, until
 
 ASSIGNED_ID = 1000680000
-PEERS = {f"kedge-{index}.kedge-peers": f"10.244.1.{index + 1}" for index in range(3)}
-AGENT = "10.244.1.9"
+PEERS = {f"kedge-{index}.kedge-peers": f"10.244.1.{index + 1}" for index in range(5)}
+AGENTS = [f"10.244.1.{host}" for host in range(9, 13)]
+# Imitates `kubectl exec [-i] POD -- COMMAND`, which needs a real kubelet.
+KUBECTL = """#!/bin/bash
+[ "$1" = exec ] || exec {kubectl} "$@"
+[ "$2" = -i ] && shift
+exec sh "{home}/$2.exec" "${{@:4}}"
+"""
+
+
+def ipv6_of(address: str) -> str:
+    return f"fd00::{address.rsplit('.', 1)[1]}"
 
 
 class PodExited(Exception):
@@ -27,6 +39,18 @@ class Kubelet:
     def __init__(self, cluster: Cluster, archive: Path) -> None:
         self.cluster = cluster
         self.running: dict[str, Process] = {}
+        self.addresses: dict[str, str] = {}
+        self.kill_times: dict[str, float] = {}
+        # If false, an exit raises PodExited.
+        self.restarts_containers = False
+        self.held_pods: set[str] = set()
+
+        Path("bin").mkdir()
+        kubectl = cluster.run("command -v kubectl").strip()
+        Path("bin/kubectl").write_text(KUBECTL.format(kubectl=kubectl, home=Path.cwd()))
+        Path("bin/kubectl").chmod(0o755)
+        cluster.env["PATH"] = f"{Path.cwd()}/bin:{cluster.env['PATH']}"
+
         with tarfile.open(archive) as tar:
             tar.extractall("oci", filter="data")
         manifest = json.loads(cluster.run("skopeo inspect --raw oci:oci"))
@@ -35,40 +59,89 @@ class Kubelet:
             cluster.run(f"mkdir -p image; tar -xf oci/blobs/{layer['digest'].replace(':', '/')} -C image")
         Path("image/etc/hosts").write_text(hosts_file(HOSTS | PEERS))
         cluster.run(f"mkdir -p image/proc image/dev; touch image/dev/null; cp -r {REPOSITORY}/.ci/e2e/feeds image")
-        for index, address in enumerate([*PEERS.values(), AGENT]):
+        for index, address in enumerate([*PEERS.values(), *AGENTS]):
             cluster.run(f"""ip netns add {address}
                 ip link add pod{index} up master pods type veth peer name eth0 netns {address}
                 ip -n {address} address add {address}/16 dev eth0
+                ip -n {address} address add {ipv6_of(address)}/64 dev eth0 nodad
                 ip -n {address} link set eth0 up; ip -n {address} link set lo up""")
 
-    def rollout(self, command: str = "kubectl rollout status statefulset/kedge") -> None:
-        status = self.cluster.start("rollout", command.split())
-        until(lambda: self.sync() and status.poll() is not None, command)
-        assert status.returncode == 0, command
+    def rollout(self, script: str = "kubectl rollout status statefulset/kedge") -> str:
+        """Runs pods until a script has succeeded, and returns its output."""
+        Path("script.log").write_text("")
+        process = self.cluster.start("script", ["bash", "-eo", "pipefail", "-c", script])
+        self.run_until(lambda: process.poll() is not None, script)
+
+        output = Path("script.log").read_text()
+        assert process.returncode == 0, f"{script}\n{output}"
+        return output
+
+    def run_until(self, condition: Callable[[], object], what: str) -> None:
+        until(lambda: self.sync() >= 0 and condition(), what)
+
+    def process(self, name: str) -> Process:
+        return self.running[self.cluster.get(f"pod {name}")["metadata"]["uid"]]
 
     def sync(self) -> int:
         """Starts, probes and stops pods. Returns the number of pods."""
         pods = self.cluster.get("pods")["items"]
         for pod in pods:
             name, uid = pod["metadata"]["name"], pod["metadata"]["uid"]
-            address = PEERS.get(f"{name}.kedge-peers", AGENT)
             if "deletionTimestamp" in pod["metadata"]:
-                process = self.running.pop(uid)
-                process.terminate()
-                process.wait(pod["spec"]["terminationGracePeriodSeconds"])
-                self.cluster.run(f"kubectl delete pod {name} --force --wait=false")
+                self.stop(pod)
+            elif name in self.held_pods:
+                self.report(pod, is_ready=False)
             elif uid not in self.running:
-                bind(self.cluster, pod)
-                self.running[uid] = self.start(pod, address)
-            elif self.running[uid].poll() is not None:
+                self.admit(pod)
+            elif self.running[uid].poll() is None:
+                self.report(pod, self.is_ready(pod))
+            elif self.restarts_containers:
+                self.running[uid] = self.start(pod, self.addresses[uid])
+            else:
                 raise PodExited(Path(f"{name}.log").read_text()[-2000:])
-            elif pod["status"]["phase"] != "Running" and self.is_ready(pod, address):
-                mark_running(self.cluster, pod, address)
         return len(pods)
 
-    def is_ready(self, pod: Json, address: str) -> bool:
-        probe = pod["spec"]["containers"][0].get("readinessProbe")
-        return not probe or not self.cluster.attempt(f"curl -f {address}:8228{probe['httpGet']['path']}").returncode
+    def admit(self, pod: Json) -> None:
+        name, uid = pod["metadata"]["name"], pod["metadata"]["uid"]
+        free_address = next(address for address in AGENTS if address not in self.addresses.values())
+        self.addresses[uid] = PEERS.get(f"{name}.kedge-peers", free_address)
+
+        bind(self.cluster, pod)
+        self.running[uid] = self.start(pod, self.addresses[uid])
+
+    def stop(self, pod: Json) -> None:
+        """Does not wait, because pods that stop at the same time depend on each other."""
+        name, uid = pod["metadata"]["name"], pod["metadata"]["uid"]
+        process = self.running.get(uid)
+
+        if not process or process.poll() is not None:
+            self.running.pop(uid, None)
+            self.addresses.pop(uid, None)
+            self.cluster.run(f"kubectl delete pod {name} --force --wait=false --ignore-not-found")
+        elif uid not in self.kill_times:
+            self.kill_times[uid] = time.monotonic() + pod["spec"]["terminationGracePeriodSeconds"]
+            process.terminate()
+        else:
+            assert time.monotonic() < self.kill_times[uid], f"{name} outlasted its grace period"
+
+    def report(self, pod: Json, is_ready: bool) -> None:
+        reported = [condition["status"] for condition in pod["status"].get("conditions", []) if condition["type"] == "Ready"]
+        if reported != [str(is_ready)]:
+            mark_running(self.cluster, pod, self.addresses[pod["metadata"]["uid"]], is_ready)
+
+    def is_ready(self, pod: Json) -> bool:
+        """Probes the pod's IPv6 address, unless the chart is too old for that."""
+        container = pod["spec"]["containers"][0]
+        if "readinessProbe" not in container:
+            return True
+
+        request = container["readinessProbe"]["httpGet"]
+        port = next(port["containerPort"] for port in container["ports"] if port["name"] == request["port"])
+        address = self.addresses[pod["metadata"]["uid"]]
+        host = f"[{ipv6_of(address)}]" if "[::]" in json.dumps(container) else address
+
+        url = f"{request['scheme'].lower()}://{host}:{port}{request['path']}"
+        return not self.cluster.attempt(f"curl --fail --insecure --max-time 3 '{url}'").returncode
 
     def secret(self, name: str) -> dict[str, str]:
         data = self.cluster.get(f"secret {name}")["data"]
@@ -95,6 +168,8 @@ class Kubelet:
                 env[row["name"]] = re.sub(r"\$\((\w+)\)", lambda match: env[match[1]], row["value"])
             elif key := row["valueFrom"].get("secretKeyRef"):
                 env[row["name"]] = self.secret(key["name"])[key["key"]]
+            elif key := row["valueFrom"].get("configMapKeyRef"):
+                env[row["name"]] = self.cluster.get(f"configmap {key['name']}")["data"][key["key"]]
             else:
                 env[row["name"]] = pod["metadata"][row["valueFrom"]["fieldRef"]["fieldPath"].split(".")[1]]
         return [f"{name}={value}" for name, value in env.items()]
@@ -139,10 +214,15 @@ class Kubelet:
         command = container.get("command", self.image["Entrypoint"]) + container["args"]
         user = f"--userspec {ids['runAsUser']}:{ids['runAsGroup']} --groups {ids['fsGroup']}"
         env = shlex.join(self.environment(pod))
-        script.append(f"exec setpriv --nnp env -i {env} $(command -v chroot) {user} image {shlex.join(command)}")
+        enter = f"setpriv --nnp env -i {env} $(command -v chroot) {user} image"
+        script.append(f"exec {enter} {shlex.join(command)}")
+
         # `ip netns exec` also creates a mount namespace.
-        shell = ["ip", "netns", "exec", address, "sh", "-ec", "\n".join(script)]
-        return self.cluster.start(pod["metadata"]["name"], shell)
+        name = pod["metadata"]["name"]
+        process = self.cluster.start(name, ["ip", "netns", "exec", address, "sh", "-ec", "\n".join(script)])
+        namespaces = f"nsenter --target {process.pid} --mount --net --wdns={Path.cwd()}"
+        Path(f"{name}.exec").write_text(f'exec {namespaces} {enter} "$@"\n')
+        return process
 
 
 def bind(cluster: Cluster, pod: Json) -> None:
@@ -151,11 +231,11 @@ def bind(cluster: Cluster, pod: Json) -> None:
     cluster.run("kubectl create --validate=false -f -", json.dumps(binding))
 
 
-def mark_running(cluster: Cluster, pod: Json, address: str) -> None:
+def mark_running(cluster: Cluster, pod: Json, address: str, is_ready: bool = True) -> None:
     container, metadata = pod["spec"]["containers"][0], pod["metadata"]
-    state = {"name": container["name"], "image": container["image"], "ready": True, "state": {"running": {}}}
+    state = {"name": container["name"], "image": container["image"], "ready": is_ready, "state": {"running": {}}}
     state |= {"containerID": f"containerd://{metadata['uid']}", "imageID": f"{container['image']}@sha256:{'0' * 64}"}
     status: Json = {"phase": "Running", "podIP": address, "containerStatuses": [state]}
-    status["conditions"] = [{"type": "Ready", "status": "True"}]
+    status["conditions"] = [{"type": "Ready", "status": str(is_ready)}]
     patch = shlex.quote(json.dumps({"status": status}))
     cluster.run(f"kubectl patch pod {metadata['name']} -n {metadata['namespace']} --subresource status -p {patch}")

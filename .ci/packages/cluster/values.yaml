@@ -7,6 +7,8 @@ serviceType: NodePort
 serviceAnnotations: {example.com/internal: "true"}
 ingressAnnotations: {example.com/internal: "true"}
 priorityClassName: high
+enabled: true
+resources: {limits: {cpu: 2}}
 nodeSelector: {disk: ssd}
 tolerations: [{key: dedicated, operator: Exists}]
 affinity:
