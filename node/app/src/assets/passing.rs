@@ -6,7 +6,7 @@
 use crate::limits::PASSING_VERDICTS_SAMPLED;
 use kedge_actors::checks::evaluator::Evaluator;
 use kedge_actors::estate::finding_list::{
-    AssetReader, AssetSnapshot, AssetState, FingerprintRules,
+    AssetReader, AssetSnapshot, AssetState, FingerprintRules, Progress,
 };
 use kedge_actors::reconcile::freshness::AccountInputs;
 use kedge_policy::Outcome;
@@ -23,8 +23,10 @@ impl PassingSample {
     ) -> Self {
         let Some(rules) = rules else { return Self::default() };
 
-        let is_passing =
-            |state: &&AssetState<'_>| matches!(state.own_outcome(), Outcome::Go | Outcome::Warn);
+        // An incomplete verdict can turn into a block too.
+        let is_passing = |state: &&AssetState<'_>| {
+            state.own_outcome() != Outcome::Stop && state.progress == Progress::Checked
+        };
         let passing: Vec<&AssetState<'_>> = states.iter().filter(is_passing).collect();
         let step = passing.len().div_ceil(PASSING_VERDICTS_SAMPLED).max(1);
 
