@@ -14,7 +14,7 @@ use tempfile::TempDir;
 pub(crate) const STANDARD_INPUT: &str = "-";
 const BUCKET_SCHEME: &str = "s3://";
 const BACKUP_EXTENSION: &str = ".kedge";
-const COPIES_PREFIX: &str = "kedge-restore-";
+const COPIES_PREFIX: &str = ".kedge-restore-input-";
 
 /// Deletes its copies when it is dropped.
 pub(crate) struct BackupFiles<'a> {
@@ -94,17 +94,25 @@ impl<'a> BackupFiles<'a> {
     fn new_copy(&mut self, name: &str) -> Result<PathBuf> {
         let copies = match self.copies.take() {
             Some(copies) => copies,
-            None => TempDir::with_prefix_in(
-                COPIES_PREFIX,
-                self.data_dir.parent().unwrap_or(self.data_dir),
-            )
-            .or_else(|_| TempDir::with_prefix(COPIES_PREFIX))?,
+            None => beside(self.data_dir).or_else(|_| TempDir::with_prefix(COPIES_PREFIX))?,
         };
 
         let path = self.copies.insert(copies).path().join(name);
         self.paths.push(path.clone());
         Ok(path)
     }
+}
+
+/// The name is fixed, so that a retry deletes the copies of a killed restore.
+fn beside(data_dir: &Path) -> io::Result<TempDir> {
+    let data_dir = std::path::absolute(data_dir)?;
+    let (parent, name) =
+        data_dir.parent().zip(data_dir.file_name()).ok_or(io::ErrorKind::NotFound)?;
+    let name = format!("{COPIES_PREFIX}{}", name.display());
+
+    // If this fails, so does the creation.
+    let _ = std::fs::remove_dir_all(parent.join(&name));
+    tempfile::Builder::new().prefix(&name).rand_bytes(0).tempdir_in(parent)
 }
 
 async fn open(place: &str, config: &Config) -> Result<Destination> {

@@ -97,6 +97,13 @@ impl Node {
         }
 
         let mut config = config.clone();
+        if let Some(stateful_set) = &config.stateful_set {
+            let is_new = !matches!(kedge_cluster::identity_of(&config.data_dir), Ok(Some(_)));
+            if let Some(seeds) = stateful_set.seeds(is_new).await {
+                config.cluster.seeds = seeds;
+            }
+        }
+
         if let Some(cluster) = cluster_id::wait_for_data_dir(&config, join_token, &starting).await?
         {
             config.cluster.id = cluster.to_string();

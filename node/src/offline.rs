@@ -4,7 +4,7 @@ use crate::backup_files::{BackupFiles, STANDARD_INPUT};
 use crate::config::{self, Config, Flags};
 use crate::debug;
 use crate::environment::{self, Environment};
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, anyhow, bail};
 use kedge_cluster::offline::OfflineError;
 use kedge_cluster::offline::backup::Passphrase;
 use kedge_cluster::offline::recover::{self, RecoverOptions};
@@ -132,6 +132,11 @@ fn passphrase(
                 std::io::stdin().lock().take(limit).read_to_end(&mut bytes)
             };
             read.with_context(|| format!("passphrase file {}", path.display()))?;
+
+            if shares_input && path == Path::new(STANDARD_INPUT) {
+                return Passphrase::new(bytes)
+                    .context("the first line of standard input must be the passphrase");
+            }
             bytes
         }
         (None, Some(text)) => text.into_bytes(),
@@ -163,8 +168,10 @@ fn run_restore(
     out: &mut dyn Write,
 ) -> Result<()> {
     let (now_ms, by) = (now_ms(), operator());
-    let restored =
-        restore(&Restore { files, data_dir, passphrase, now_ms, by: &by }).context(NOT_RESTORED)?;
+
+    // The error's text already includes its cause.
+    let restored = restore(&Restore { files, data_dir, passphrase, now_ms, by: &by })
+        .map_err(|error| anyhow!("{NOT_RESTORED}: {error}"))?;
     if is_drill {
         kedge_cluster::mark_drill(data_dir).context(
             "the backup was restored, but the directory could not be marked as a drill; \

@@ -11,6 +11,7 @@ use kedge_actors::runtime::fault::Fault;
 use kedge_actors::runtime::periodic::{RunsOn, Schedule, Task, Work};
 use kedge_cluster::Handle;
 use kedge_egress::{Client, Options, Reach, Trust};
+use kedge_model::limits::NODES_MAX;
 use serde::Deserialize;
 use std::path::Path;
 use std::sync::Arc;
@@ -26,7 +27,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 const RESPONSE_BYTES_MAX: usize = 64 << 10;
 /// How often the leader reads the number of replicas.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
-/// How long a stopping node tries to read it. This delays every restart while the API server is down.
+/// How long a stopping or new node tries to read it. This delays every restart while the API server is down.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(15);
 /// The interval between the steps of a departure.
 const STEP_INTERVAL: Duration = Duration::from_millis(500);
@@ -85,6 +86,33 @@ impl StatefulSet {
 
         let ordinal = pod.strip_prefix(&self.name)?.strip_prefix('-')?.parse().ok();
         ordinal.filter(|_| service == own_service)
+    }
+
+    /// Returns the peer addresses of all pods, or `None` if their number is unknown. The configured seeds miss a
+    /// `kubectl scale`, and a new node that knows too few of its peers would create a second cluster.
+    pub(crate) async fn seeds(&self, is_new: bool) -> Option<Vec<String>> {
+        let started = Instant::now();
+        let mut attempts = tokio::time::interval(STEP_INTERVAL);
+
+        loop {
+            attempts.tick().await;
+            match self.replicas().await {
+                Ok(replicas) => return self.addresses(replicas),
+                Err(error)
+                    if is_new && !error.is::<Refusal>() && started.elapsed() < QUERY_TIMEOUT => {}
+                Err(error) => {
+                    tracing::warn!(error = format!("{error:#}"), "using the configured seeds");
+                    return None;
+                }
+            }
+        }
+    }
+
+    fn addresses(&self, replicas: u32) -> Option<Vec<String>> {
+        let (_, service) = self.own_address.split_once('.')?;
+        let address = |ordinal| format!("{}-{ordinal}.{service}", self.name);
+
+        (replicas > 0).then(|| (0..replicas).take(NODES_MAX).map(address).collect())
     }
 
     /// Zero replicas pause the cluster, and remove no node.
@@ -258,6 +286,15 @@ mod tests {
         ] {
             assert_eq!(stateful_set.is_departing(address, replicas), expected, "{address}");
         }
+    }
+
+    #[test]
+    fn the_seeds_are_all_pods() {
+        let stateful_set = read("10.0.0.1", "kedge-0.kedge-peers:8229").unwrap().unwrap();
+
+        let expected = ["kedge-0.kedge-peers:8229", "kedge-1.kedge-peers:8229"];
+        assert_eq!(stateful_set.addresses(2).unwrap(), expected);
+        assert_eq!(stateful_set.addresses(0), None);
     }
 
     #[test]

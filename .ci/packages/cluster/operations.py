@@ -149,6 +149,18 @@ class Operations:
         self.assert_intact()
         print("ok: a stopped excess pod is removed, and removed pods return with their volumes")
 
+    def lose_the_first_volume_after_kubectl_scale(self) -> None:
+        self.kubelet.rollout(f"{UPGRADE} --set replicas=1")
+        self.wait_for_voters(1)
+        self.kubelet.rollout("kubectl scale statefulset kedge --replicas 3")
+        self.wait_for_voters(3)
+
+        self.kubelet.rollout("kubectl delete pvc data-kedge-0 --wait=false; kubectl delete pod kedge-0")
+        self.wait_for_voters(3)
+        self.kubelet.rollout(f"{UPGRADE} --set replicas=3")
+        self.assert_intact()
+        print("ok: after kubectl scale, the first pod rejoins without its volume")
+
     def restart(self) -> None:
         self.cluster.run("chmod -R g+rw volumes/*/data")
         with self.traffic.running():
@@ -223,6 +235,7 @@ def check(cluster: Cluster, packages: Path) -> None:
     operations.install()
     operations.scale()
     operations.scale_down_with_a_stopped_pod()
+    operations.lose_the_first_volume_after_kubectl_scale()
     operations.restart()
     operations.restart_agents()
     operations.reset_password()

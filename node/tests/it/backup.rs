@@ -140,9 +140,10 @@ async fn a_backup_is_restored_from_a_pipe_or_a_directory_but_never_over_data() {
 
     let volume = tempfile::tempdir().unwrap();
     let data_dir = volume.path().join("data");
+    std::fs::create_dir(volume.path().join(".kedge-restore-input-data")).unwrap();
     let piped = restore_in_pod(&data_dir, Path::new("-"), &[&passphrase, &backup[..]].concat());
     assert!(piped.status.success(), "{piped:?}");
-    assert_eq!(std::fs::read_dir(volume.path()).unwrap().count(), 1, "the copy is deleted");
+    assert_eq!(std::fs::read_dir(volume.path()).unwrap().count(), 1, "all copies are deleted");
 
     let backups = node.path("scheduled");
     std::fs::create_dir(&backups).unwrap();

@@ -23,6 +23,9 @@ const COMPOSE: &str = include_str!("../../../../node/package/compose.yaml");
 /// Maximum length of `--name`. It leaves room for the suffixes of Kubernetes object names.
 const NAME_CHARS_MAX: usize = 40;
 
+/// As in `kedge.seeds` in the chart's `_helpers.tpl`.
+const SEEDS_WITHOUT_REPLICAS: u32 = 3;
+
 /// Generate deployment files for Kubernetes, Compose, ECS, Harbor or air-gapped hosts
 #[derive(Debug, Subcommand)]
 pub(crate) enum InstallCommand {
@@ -135,6 +138,7 @@ fn kubernetes(args: &KubernetesArgs) -> Result<String, Failure> {
     let user = user.ok_or_else(|| Failure::usage("userId must be from 1 to 2147483647"))?;
     facts.insert("include \"kedge.userId\" .".into(), user.to_string());
     let name = &args.name;
+    let count = if count == 0 { SEEDS_WITHOUT_REPLICAS } else { count };
     let seeds: Vec<_> =
         (0..count).map(|index| format!("{name}-{index}.{name}-peers:8229")).collect();
     facts.insert("include \"kedge.seeds\" .".into(), seeds.join(","));

@@ -1,6 +1,6 @@
-{{/* The peer addresses of all nodes: the same list for each of them. */}}
+{{/* The peer addresses of all nodes: the same list for each of them. It is never empty, because `kubectl scale` can start pods. */}}
 {{- define "kedge.seeds" -}}
-{{- range $index := until (int .Values.replicas) }}
+{{- range $index := until (int .Values.replicas | default 3) }}
 {{- if $index }},{{ end }}{{ $.Release.Name }}-{{ $index }}.{{ $.Release.Name }}-peers:8229
 {{- end }}
 {{- end }}
