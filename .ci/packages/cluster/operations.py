@@ -157,7 +157,6 @@ class Operations:
 
         self.kubelet.rollout("kubectl delete pvc data-kedge-0 --wait=false; kubectl delete pod kedge-0")
         self.wait_for_voters(3)
-        self.kubelet.rollout(f"{UPGRADE} --set replicas=3")
         self.assert_intact()
         print("ok: after kubectl scale, the first pod rejoins without its volume")
 
@@ -235,12 +234,14 @@ def check(cluster: Cluster, packages: Path) -> None:
     operations.install()
     operations.scale()
     operations.scale_down_with_a_stopped_pod()
-    operations.lose_the_first_volume_after_kubectl_scale()
     operations.restart()
     operations.restart_agents()
     operations.reset_password()
     operations.recover()
     operations.restore()
+
+    # Last, because Helm 4 then needs --force-conflicts, which Helm 3 rejects.
+    operations.lose_the_first_volume_after_kubectl_scale()
 
 
 if __name__ == "__main__":
