@@ -35,8 +35,8 @@ async fn a_node_stays_in_the_service_without_a_quorum_until_it_restarts() {
     wait_for_status(&cluster.nodes[0].client, "/readyz", 503).await;
     assert_eq!(status(&cluster.nodes[0].client, STALE_READINESS).await, Some(200));
 
-    cluster.nodes[0].process().kill();
-    cluster.nodes[0].process().wait(REQUEST_TIMEOUT).await.unwrap();
+    // After a crash, the node could need its peer to recover its state, and would not finish starting.
+    cluster.nodes[0].stop().await.unwrap();
     cluster.spawn(0).unwrap();
     wait_for_status(&cluster.nodes[0].client, "/health", 200).await;
     assert_eq!(status(&cluster.nodes[0].client, STALE_READINESS).await, Some(503));
