@@ -284,7 +284,7 @@ class Rig:
         status, issued = self.ask_api("GET", "/api/v1/namespaces/kedge/secrets/kedge-agent-tls")
         for key, value in (json.loads(issued)["data"] if status == 200 else {}).items():
             here[f"/certificate/{key}"] = self.write(f"certificate/{key}", base64.b64decode(value).decode())
-        here |= {"0.0.0.0:8443": f"127.0.0.1:{port}"}
+        here |= {"[::]:8443": f"127.0.0.1:{port}"}
         settings = {}
         for variable in spec["containers"][0]["env"]:
             if "value" in variable:
