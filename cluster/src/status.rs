@@ -156,6 +156,12 @@ impl Quorum {
     pub const fn is_there(&self) -> bool {
         self.reachable_count > self.voters_count / 2
     }
+
+    /// Returns true if that majority also has a leader.
+    #[must_use]
+    pub const fn is_working(&self) -> bool {
+        self.is_led && self.is_there()
+    }
 }
 
 impl Handle {

@@ -123,7 +123,9 @@ impl Node {
             node.system.tree().add(Group::Maintenance, task);
         }
         if let Some(stateful_set) = &node.stateful_set {
-            node.system.tree().add(Group::Maintenance, stateful_set.task(&node.handle));
+            for task in stateful_set.tasks(&node.handle, &node.app) {
+                node.system.tree().add(Group::Maintenance, task);
+            }
         }
         Ok(node)
     }

@@ -3,7 +3,7 @@
 //! `config` and `environment` load the settings. `boot` starts the components in order and stops
 //! them again, and `serve` runs the HTTP listener. Before the first start, `cluster_id` determines
 //! which cluster the node belongs to, and `discovery` finds peers through a shared secret.
-//! In Kubernetes, `stateful_set` removes the nodes that are scaled away.
+//! In Kubernetes, `stateful_set` removes the nodes that are scaled away, and detects an isolated node.
 //! `offline` has the commands that work on a stopped node's data directory, and `demo` fills a
 //! temporary node with samples. `worker` analyzes images for a cluster without joining it. `main` is
 //! the command line. Tests start nodes through [`boot::Node`].

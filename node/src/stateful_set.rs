@@ -4,27 +4,22 @@
 //! reads the number of replicas from the API server, and leaves the cluster if its ordinal is beyond it. The
 //! leader removes such a node if it has stopped without leaving. New pods join through `discovery`.
 
+mod api_server;
+mod isolation;
+
 use crate::environment::{Environment, KUBERNETES_HOST, KUBERNETES_PORT, STATEFUL_SET};
-use anyhow::{Context as _, Result, anyhow, bail};
-use hyper::Method;
+use anyhow::{Result, anyhow};
+use api_server::Refusal;
 use kedge_actors::runtime::fault::Fault;
 use kedge_actors::runtime::periodic::{RunsOn, Schedule, Task, Work};
 use kedge_cluster::Handle;
-use kedge_egress::{Client, Options, Reach, Trust};
 use kedge_model::limits::NODES_MAX;
 use serde::Deserialize;
-use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, MissedTickBehavior};
 use url::Url;
 
-/// The directory with the pod's token and the API server's CA certificate.
-const SERVICE_ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
-
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
-/// A `Scale` object has about 400 bytes.
-const RESPONSE_BYTES_MAX: usize = 64 << 10;
 /// How often the leader reads the number of replicas.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// How long a stopping or new node tries to read it. This delays every restart while the API server is down.
@@ -38,6 +33,8 @@ const DEPARTURE_TIMEOUT: Duration = Duration::from_secs(540);
 pub struct StatefulSet {
     name: String,
     scale_url: Url,
+    /// The address of the ConfigMap that `isolation` uses.
+    progress_url: Url,
     /// This node's peer address, such as `kedge-0.kedge-peers:8229`.
     own_address: String,
 }
@@ -68,11 +65,19 @@ impl StatefulSet {
         let host = if host.contains(':') { format!("[{host}]") } else { host.clone() };
         let port = variable(KUBERNETES_PORT)?;
 
-        let path = format!("apis/apps/v1/namespaces/{namespace}/statefulsets/{name}/scale");
-        let scale_url = Url::parse(&format!("https://{host}:{port}/{path}"))
-            .map_err(|error| format!("invalid address of the API server: {error}"))?;
+        let url = |path: String| {
+            Url::parse(&format!("https://{host}:{port}/{path}"))
+                .map_err(|error| format!("invalid address of the API server: {error}"))
+        };
+        let stateful_set = Self {
+            name: name.into(),
+            scale_url: url(format!(
+                "apis/apps/v1/namespaces/{namespace}/statefulsets/{name}/scale"
+            ))?,
+            progress_url: url(format!("api/v1/namespaces/{namespace}/configmaps/{name}-progress"))?,
+            own_address: own_address.into(),
+        };
 
-        let stateful_set = Self { name: name.into(), scale_url, own_address: own_address.into() };
         if stateful_set.ordinal(own_address).is_none() {
             return Err(format!("cluster.advertise must have the form {name}-N.SERVICE:PORT"));
         }
@@ -133,47 +138,16 @@ impl StatefulSet {
     }
 
     async fn replicas(&self) -> Result<u32> {
-        // Kubernetes rotates both files.
-        let read = |name: &str| {
-            let path = Path::new(SERVICE_ACCOUNT).join(name);
-            std::fs::read_to_string(&path).with_context(|| path.display().to_string())
-        };
-        let roots =
-            kedge_egress::certificates(read("ca.crt")?.as_bytes()).map_err(anyhow::Error::msg)?;
-        let token = read("token")?;
+        Ok(api_server::get::<Scale>(&self.scale_url).await?.spec.replicas)
+    }
 
-        let client = Client::new(&Options {
-            user_agent: format!("kedge/{}", crate::VERSION),
-            reach: Reach::Direct,
-            trust: Trust::Roots(roots),
-            connect_timeout: REQUEST_TIMEOUT,
-            read_timeout: REQUEST_TIMEOUT,
-        })?;
-        let url = &self.scale_url;
-        let request =
-            client.request(Method::GET, url).await.map_err(|fault| anyhow!(fault.what))?;
-        let request = request.bearer_auth(token.trim()).timeout(REQUEST_TIMEOUT);
-        let mut response = request.send().await?;
-
-        match response.status().as_u16() {
-            200 => {}
-            status @ (401 | 403 | 404) => bail!(Refusal { status, name: self.name.clone() }),
-            status => bail!("the Kubernetes API server returned status {status}"),
-        }
-
-        let mut body = Vec::new();
-        while let Some(chunk) = response.chunk().await? {
-            body.extend_from_slice(&chunk);
-            if body.len() > RESPONSE_BYTES_MAX {
-                bail!("the response of {url} exceeds the limit of {RESPONSE_BYTES_MAX} bytes");
-            }
-        }
-        Ok(serde_json::from_slice::<Scale>(&body)?.spec.replicas)
+    pub(crate) fn tasks(&self, handle: &Handle, app: &kedge_app::Context) -> [Task; 2] {
+        [self.follow_replicas(handle), isolation::task(&self.progress_url, handle, app)]
     }
 
     /// Returns the leader's task. It also runs while no node has stopped, so that `kedgectl doctor` reports a
     /// missing permission before anyone scales down.
-    pub(crate) fn task(&self, handle: &Handle) -> Task {
+    fn follow_replicas(&self, handle: &Handle) -> Task {
         Task {
             name: "follow_replicas",
             schedule: Schedule::NowAndEvery(CHECK_INTERVAL),
@@ -241,24 +215,6 @@ impl StatefulSet {
                 last_reason = reason;
             }
         }
-    }
-}
-
-/// A response that a retry would not change.
-#[derive(Debug)]
-struct Refusal {
-    status: u16,
-    name: String,
-}
-
-impl std::fmt::Display for Refusal {
-    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let Self { status, name } = self;
-        write!(
-            out,
-            "the Kubernetes API server returned status {status} for StatefulSet {name}; allow the pod's \
-             service account to get statefulsets/scale"
-        )
     }
 }
 

@@ -57,6 +57,9 @@ pub struct Refusal {
     pub detail: Map<String, Value>,
 }
 
+/// The code of a node that lacks entries of its cluster's log.
+pub const BEHIND: &str = "behind";
+
 /// See [`AppError::Outage`]. The client may retry the request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Outage {
@@ -85,12 +88,18 @@ impl Outage {
             Unavailable::NoQuorum => (503, "no_quorum"),
             Unavailable::LeaderChanged | Unavailable::Timeout => (503, "outcome_unknown"),
             Unavailable::Overloaded => (503, "overloaded"),
-            Unavailable::Behind => (503, "behind"),
+            Unavailable::Behind => (503, BEHIND),
             Unavailable::OtherCluster { .. } => (503, "other_cluster"),
             Unavailable::DiskFull { .. } | Unavailable::PeerDiskFull { .. } => (507, "disk_full"),
         };
         let (leader, leader_url) = (None, None);
         Self { status, code, message, retry_after_s: seconds(retry_after), leader, leader_url }
+    }
+
+    pub(crate) fn isolated() -> Self {
+        let message = "this node is isolated from its cluster and may have an outdated policy; send the \
+             request to another node";
+        Self::new(&Unavailable::Behind, message.to_owned(), Duration::from_secs(1))
     }
 
     /// No quorum confirmed in time that this node's state is current.

@@ -64,6 +64,12 @@ impl ProxyVariables {
         }
     }
 
+    /// Returns true if HTTPS requests connect directly, although `ALL_PROXY` is set.
+    #[must_use]
+    pub fn ignores_all_proxy(&self) -> bool {
+        self.https.is_empty() && !self.all.is_empty() && Proxy::parse_with_login(&self.all).is_err()
+    }
+
     /// Returns the entries of `NO_PROXY`.
     pub fn no_proxy(&self) -> impl Iterator<Item = &str> {
         self.no_proxy.split([',', ' ', '\t', '\n']).filter(|entry| !entry.is_empty())

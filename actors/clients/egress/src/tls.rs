@@ -13,6 +13,8 @@ use std::sync::{Arc, LazyLock, OnceLock};
 pub enum Trust {
     /// The public roots and these CA certificates (DER).
     Roots(Vec<Vec<u8>>),
+    /// Only these CA certificates (DER).
+    Only(Vec<Vec<u8>>),
     /// Any certificate: verification is disabled for this host.
     AnyCertificate,
 }
@@ -84,11 +86,12 @@ pub(crate) fn config(trust: &Trust) -> Result<ClientConfig, SetupError> {
         .map_err(|error| SetupError::Client(error.to_string()))?;
     let mut config = match trust {
         Trust::Roots(more) => {
-            let mut roots = RootCertStore { roots: webpki_roots::TLS_SERVER_ROOTS.to_vec() };
-            for der in trusted_everywhere().iter().chain(more) {
-                let added = roots.add(CertificateDer::from(der.clone()));
-                added.map_err(|error| SetupError::Root(error.to_string()))?;
-            }
+            let public = RootCertStore { roots: webpki_roots::TLS_SERVER_ROOTS.to_vec() };
+            let roots = with_roots(public, trusted_everywhere().iter().chain(more))?;
+            builder.with_root_certificates(roots).with_no_client_auth()
+        }
+        Trust::Only(certificates) => {
+            let roots = with_roots(RootCertStore::empty(), certificates)?;
             builder.with_root_certificates(roots).with_no_client_auth()
         }
         Trust::AnyCertificate => builder
@@ -98,6 +101,17 @@ pub(crate) fn config(trust: &Trust) -> Result<ClientConfig, SetupError> {
     };
     config.alpn_protocols = vec![b"http/1.1".to_vec()];
     Ok(config)
+}
+
+fn with_roots<'a>(
+    mut store: RootCertStore,
+    certificates: impl IntoIterator<Item = &'a Vec<u8>>,
+) -> Result<RootCertStore, SetupError> {
+    for der in certificates {
+        let added = store.add(CertificateDer::from(der.clone()));
+        added.map_err(|error| SetupError::Root(error.to_string()))?;
+    }
+    Ok(store)
 }
 
 /// Accepts any certificate, but still verifies the handshake signature.

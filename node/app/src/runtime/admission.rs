@@ -32,9 +32,10 @@ pub(crate) use webhooks::check_policy_unused;
 
 use crate::Context;
 use crate::access::keys::hash;
-use crate::error::AppError;
+use crate::error::{AppError, Outage};
 use crate::handler::{Handlers, Request};
 use crate::limits::{ADMISSION_BODY_BYTES_MAX, WARNING_CHARS_MAX, WARNINGS_MAX};
+use crate::system::probes;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use http::header::{AUTHORIZATION, CONTENT_LENGTH};
@@ -157,6 +158,11 @@ async fn handle_review(
     mut request: Request,
     is_pinning: bool,
 ) -> Result<Value, AppError> {
+    // The API server keeps its connections to a pod that has left the Service.
+    if probes::is_isolated(cx) {
+        return Err(AppError::Outage(Box::new(Outage::isolated())));
+    }
+
     let ReviewQuery { timeout } = query;
     let headers = &request.headers;
     let [authorization, length] =

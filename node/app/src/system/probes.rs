@@ -4,7 +4,7 @@
 use crate::Context;
 use crate::limits::{DRAIN_WAIT, READINESS_PROBE_AGE_MAX, STALE_READINESS_MAX};
 use parking_lot::Mutex;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -12,6 +12,7 @@ use tokio::time::Instant;
 pub(crate) struct Probes {
     last_probe_at: Mutex<Option<Instant>>,
     last_quorum_at: Mutex<Option<Instant>>,
+    is_isolated: AtomicBool,
 }
 
 impl Probes {
@@ -35,6 +36,18 @@ impl Probes {
         let is_probed = last.is_some_and(|at| at.elapsed() <= READINESS_PROBE_AGE_MAX);
         if is_probed { DRAIN_WAIT } else { Duration::ZERO }
     }
+}
+
+/// Records whether the other nodes continue without this node. Only the node's platform can find that out.
+pub fn set_isolated(cx: &Context, is_isolated: bool) {
+    let was_isolated = cx.monitoring.probes.is_isolated.swap(is_isolated, Ordering::Relaxed);
+    if is_isolated && !was_isolated {
+        tracing::warn!("isolated from the cluster, so admission requests are refused");
+    }
+}
+
+pub(crate) fn is_isolated(cx: &Context) -> bool {
+    cx.monitoring.probes.is_isolated.load(Ordering::Relaxed)
 }
 
 /// Makes the node report that it is not ready, so that load balancers remove it before it stops.

@@ -330,7 +330,7 @@ async fn readyz(cx: &Context, request: Request, _: Readyz) -> Result<Response, A
     let allows_stale = query.is_some_and(|query| query.split('&').any(|pair| pair == "stale=ok"));
 
     let mut checks = readiness(cx);
-    if allows_stale && cx.monitoring.probes.had_quorum_recently() {
+    if allows_stale && cx.monitoring.probes.had_quorum_recently() && !probes::is_isolated(cx) {
         checks.retain(|check| check.ok || ![LEADER_CHECK, QUORUM_CHECK].contains(&check.name));
     }
     Ok(probe(cx, &checks, query))
@@ -347,8 +347,7 @@ async fn readyz_write(
 /// Records a readiness probe and returns its response.
 fn probe(cx: &Context, checks: &[Check], query: Option<&str>) -> Response {
     let ready = checks.iter().all(|check| check.ok);
-    let quorum = cx.handle().quorum();
-    cx.monitoring.probes.record(quorum.is_led && quorum.is_there());
+    cx.monitoring.probes.record(cx.handle().quorum().is_working());
 
     let status = if ready { 200 } else { 503 };
     let mut text = String::new();

@@ -10,6 +10,14 @@ data:
   maintenance: "{{ if .Values.maintenance }}true{{ else }}false{{ end }}"
 {{- if not .Values.manualScaling }}
 ---
+# The leader writes its log index here while a node stalls, so that an isolated node stops admitting images.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ .Release.Name }}-progress
+  namespace: {{ .Release.Namespace }}
+  labels: {app.kubernetes.io/name: kedge, app.kubernetes.io/instance: {{ .Release.Name }}}
+---
 # A stopping node reads the number of replicas, to learn whether it must leave the cluster.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -21,6 +29,10 @@ rules:
     resources: [statefulsets/scale]
     resourceNames: [{{ .Release.Name }}]
     verbs: [get]
+  - apiGroups: [""]
+    resources: [configmaps]
+    resourceNames: [{{ .Release.Name }}-progress]
+    verbs: [get, patch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
@@ -212,9 +224,9 @@ spec:
             periodSeconds: 10
             failureThreshold: 6
             terminationGracePeriodSeconds: 60
-          # Admission needs no quorum, so a node that loses it stays in the Service for an hour.
+          # Admission needs no quorum, so a node that loses it stays in the Service for an hour, unless it is isolated.
           readinessProbe:
-            httpGet: {path: "/readyz?stale=ok", port: api, scheme: {{ if .Values.tlsSecret }}HTTPS{{ else }}HTTP{{ end }}}
+            httpGet: {path: "/readyz{{ if not .Values.manualScaling }}?stale=ok{{ end }}", port: api, scheme: {{ if .Values.tlsSecret }}HTTPS{{ else }}HTTP{{ end }}}
             periodSeconds: 5
             timeoutSeconds: 3
           resources:

@@ -6,11 +6,11 @@ use crate::frame::context::{self, RequestContext};
 use crate::frame::harbor::while_busy;
 use crate::frame::refusals::OverLimit;
 use crate::limits::{BODY_IDLE_TIMEOUT, RETRY_AFTER_S};
-use axum::http::header::{CONTENT_TYPE, RETRY_AFTER, WWW_AUTHENTICATE};
+use axum::http::header::{CONNECTION, CONTENT_TYPE, RETRY_AFTER, WWW_AUTHENTICATE};
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use kedge_api::error::ProblemDocument;
-use kedge_app::error::AppError;
+use kedge_app::error::{AppError, BEHIND};
 
 #[derive(Debug)]
 pub(crate) enum Failure {
@@ -106,7 +106,13 @@ pub(crate) fn app_failure(error: &AppError, body: ErrorBody) -> Response {
         return problem_body(error);
     }
     error.log_cause();
-    with_retry(body(error), error.retry_after_s())
+    let mut response = with_retry(body(error), error.retry_after_s());
+
+    // A new connection may reach a node that is up to date.
+    if error.code() == BEHIND {
+        response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+    }
+    response
 }
 
 impl IntoResponse for Failure {
