@@ -8,32 +8,33 @@ mod helper;
 use crate::environment as env;
 use crate::exit::Failure;
 use crate::limits::CONFIG_BYTES_MAX;
+use crate::ui::warn_once;
 use base64::Engine;
 use kedge_api::anchore::users::Secret;
 use kedge_artifact::reference::Reference;
 use kedge_registry::{Credential, Endpoint, Password};
-use serde::Deserialize;
+use serde::{Deserialize, Deserializer};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
-use std::io::Read;
+use std::io::{self, Read};
 use std::path::Path;
 
 /// The fields of Docker's `config.json` and Podman's `auth.json` that kedge uses.
 #[derive(Default, Deserialize)]
 struct AuthFile {
-    #[serde(default)]
+    #[serde(default, deserialize_with = "null_as_default")]
     auths: BTreeMap<String, AuthEntry>,
     /// Default credential helper.
-    #[serde(default, rename = "credsStore")]
+    #[serde(default, rename = "credsStore", deserialize_with = "null_as_default")]
     store: String,
     /// Credential helpers for individual registries.
-    #[serde(default, rename = "credHelpers")]
+    #[serde(default, rename = "credHelpers", deserialize_with = "null_as_default")]
     helpers: BTreeMap<String, String>,
 }
 
 #[derive(Default, Deserialize)]
 struct AuthEntry {
-    #[serde(default)]
+    #[serde(default, alias = "Auth")]
     auth: String,
     #[serde(default)]
     username: String,
@@ -42,6 +43,18 @@ struct AuthEntry {
     /// Identity token that a registry issued in place of the password.
     #[serde(default, rename = "identitytoken")]
     identity: String,
+    /// Bearer token for the registry itself.
+    #[serde(default, rename = "registrytoken")]
+    token: String,
+}
+
+/// Go reads `null` as an empty value.
+fn null_as_default<'de, D, T>(deserializer: D) -> Result<T, D::Error>
+where
+    D: Deserializer<'de>,
+    T: Default + Deserialize<'de>,
+{
+    Ok(Option::deserialize(deserializer)?.unwrap_or_default())
 }
 
 /// Returns the endpoint for an image that the user named. Private and loopback addresses are
@@ -89,7 +102,7 @@ fn from_environment(
 }
 
 fn from_files(reference: &Reference) -> Result<Credential, Failure> {
-    for file in env::registry_auth_files().iter().filter_map(|path| read(path)) {
+    for file in default_files() {
         if let Some(credential) = from_helpers(&file, &reference.registry)? {
             return Ok(credential);
         }
@@ -111,11 +124,39 @@ fn from_helpers(file: &AuthFile, registry: &str) -> Result<Option<Credential>, F
     helper::get_credential(name, server)
 }
 
-/// Returns `None` if the file is missing or has another format.
-fn read(path: &Path) -> Option<AuthFile> {
+/// An unusable file only causes a warning, because a public image needs no credentials.
+fn default_files() -> impl Iterator<Item = AuthFile> {
+    let variable = "DOCKER_AUTH_CONFIG";
+    let inline = env::get(variable).map(|text| (variable.to_owned(), Ok(text.into_bytes())));
+    let files = env::registry_auth_files().into_iter();
+    let files = files.map(|path| (path.display().to_string(), read(&path)));
+
+    inline.into_iter().chain(files).filter_map(|(place, bytes)| {
+        let file = bytes.map_err(|error| error.to_string()).and_then(|bytes| parse(&bytes));
+        let warn = |cause: &String| warn_once(&format!("{place} is ignored: {cause}"));
+        file.inspect_err(warn).ok()
+    })
+}
+
+/// A missing file is empty.
+fn read(path: &Path) -> io::Result<Vec<u8>> {
+    if !path.exists() {
+        return Ok(Vec::new());
+    }
+
     let mut bytes = Vec::new();
-    File::open(path).ok()?.take(CONFIG_BYTES_MAX).read_to_end(&mut bytes).ok()?;
-    serde_json::from_slice(&bytes).ok()
+    File::open(path)?.take(CONFIG_BYTES_MAX).read_to_end(&mut bytes)?;
+    Ok(bytes)
+}
+
+/// The error omits the parser's message, which may quote a password.
+fn parse(bytes: &[u8]) -> Result<AuthFile, String> {
+    if bytes.trim_ascii().is_empty() {
+        return Ok(AuthFile::default());
+    }
+    serde_json::from_slice(bytes).map_err(|error| {
+        format!("line {} is not valid in Docker's configuration format", error.line())
+    })
 }
 
 /// Credentials that Docker or Podman stored.
@@ -140,7 +181,7 @@ pub(crate) fn stored(file: Option<&Path>) -> Result<Vec<StoredLogin>, Failure> {
             });
             vec![read?]
         }
-        None => env::registry_auth_files().iter().filter_map(|path| read(path)).collect(),
+        None => default_files().collect(),
     };
     let mut found: BTreeMap<String, StoredLogin> = BTreeMap::new();
     for file in &files {
@@ -182,17 +223,27 @@ fn stored_login(file: &AuthFile, registry: &str) -> Option<StoredLogin> {
 fn choose(file: &AuthFile, reference: &Reference) -> Option<Credential> {
     let wanted = reference.name();
     let matching = file.auths.iter().filter_map(|(key, entry)| {
-        let key = normal(key);
-        let inside = wanted == key || wanted.strip_prefix(&key)?.starts_with('/');
-        inside.then_some((key.len(), entry))
+        let name = normal(key);
+        let inside = wanted == name || wanted.strip_prefix(&name)?.starts_with('/');
+        inside.then_some(((name.len(), name == *key), entry))
     });
-    matching.max_by_key(|(length, _)| *length).and_then(|(_, entry)| credential(entry))
+
+    // Among equal names, the exact spelling wins over a URL.
+    let (_, entry) = matching.max_by_key(|(rank, _)| *rank)?;
+    let found = credential(entry);
+    if found.is_none() && !entry.auth.is_empty() {
+        let registry = &reference.registry;
+        warn_once(&format!("the stored credentials for {registry} are invalid; log in again"));
+    }
+    found
 }
 
 /// Normalizes a key. A key is a host, a host with a path, or a URL that an old version of Docker
 /// wrote.
 fn normal(key: &str) -> String {
-    let key = key.trim_start_matches("https://").trim_start_matches("http://");
+    // Docker and Podman ignore the path of a URL.
+    let host_of_url = key.split_once("://").and_then(|(_, rest)| rest.split('/').next());
+    let key = host_of_url.unwrap_or(key);
     let key = key.trim_end_matches('/');
     let key = key.strip_suffix("/v1").or_else(|| key.strip_suffix("/v2")).unwrap_or(key);
     let (host, path) = key.split_once('/').map_or((key, ""), |(host, path)| (host, path));
@@ -204,6 +255,9 @@ fn normal(key: &str) -> String {
 }
 
 fn credential(entry: &AuthEntry) -> Option<Credential> {
+    if !entry.token.is_empty() {
+        return Some(Credential::Token { token: Password::new(entry.token.clone()) });
+    }
     if !entry.identity.is_empty() {
         return Some(Credential::Identity { token: Password::new(entry.identity.clone()) });
     }
@@ -227,7 +281,8 @@ mod tests {
         match choose(&file, &reference.parse().unwrap())? {
             Credential::Basic { username, .. } => Some(username),
             Credential::Identity { .. } => Some("identity".to_owned()),
-            Credential::Anonymous | Credential::Token { .. } => None,
+            Credential::Token { .. } => Some("token".to_owned()),
+            Credential::Anonymous => None,
         }
     }
 
@@ -254,6 +309,19 @@ mod tests {
         assert_eq!(names, expected);
         std::fs::write(&path, "[").unwrap();
         assert!(stored(Some(&path)).is_err());
+    }
+
+    #[test]
+    fn entries_are_read_as_docker_reads_them() {
+        let file = r#"{"credHelpers":null,"auths":{
+            "a.io":{"auth":"YTp4"},
+            "https://a.io":{"auth":"Yjp4"},
+            "https://c.io/path":{"Auth":"Yzp4"},
+            "t.io":{"registrytoken":"x"}}}"#;
+
+        for (reference, expected) in [("a.io/app", "a"), ("c.io/app", "c"), ("t.io/app", "token")] {
+            assert_eq!(user(file, reference).as_deref(), Some(expected), "{reference}");
+        }
     }
 
     #[test]

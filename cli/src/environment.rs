@@ -3,6 +3,7 @@
 use crate::anchorectl;
 use crate::exit::Failure;
 use kedge_egress::{PROXY_VARIABLES, ProxyConfig, ProxyVariables};
+use kedge_source::MavenRepository;
 use std::path::PathBuf;
 
 pub(crate) const CHECK_DETAILS: &str = "ANCHORECTL_CHECK_DETAILS";
@@ -19,7 +20,7 @@ pub(crate) const TABLE: &[(&str, &str)] = &[
     ("KEDGE_ACCOUNT", "account to run commands in (default: the user's own)"),
     ("KEDGE_CONTEXT", "saved context to use (kedgectl context list)"),
     ("KEDGE_CACERT", "PEM file with additional CA certificates to trust for the node"),
-    ("SSL_CERT_FILE", "PEM file with additional CA certificates to trust for all connections"),
+    ("SSL_CERT_FILE", "PEM file with additional CA certificates to trust, except for git:URL"),
     ("KEDGE_INSECURE", "if true, skip verification of the node's TLS certificate"),
     ("ANCHORECTL_URL", "fallback for KEDGE_URL"),
     ("ANCHORECTL_USERNAME", "fallback for KEDGE_USERNAME"),
@@ -56,11 +57,15 @@ pub(crate) const TABLE: &[(&str, &str)] = &[
     (COSIGN_PASSWORD, "password of the private key for 'attest'"),
     ("DOCKER_CONFIG", "directory of Docker's registry credentials and contexts"),
     ("REGISTRY_AUTH_FILE", "Podman's registry credentials file"),
+    ("DOCKER_AUTH_CONFIG", "registry credentials, in the format of Docker's config.json"),
+    ("DOCKER_DEFAULT_PLATFORM", "default of --platform for an image in a registry"),
     ("DOCKER_HOST", "address of the Docker engine, for docker:NAME and --prefer-docker"),
     ("DOCKER_CONTEXT", "Docker context, if DOCKER_HOST is not set (default: the current one)"),
     ("CONTAINER_HOST", "address of the Podman service, for podman:NAME"),
     ("CONTAINER_CONNECTION", "Podman connection, for podman:NAME"),
     ("SSH_AUTH_SOCK", "passed to git for git:URL, along with PATH, HOME and the proxy variables"),
+    ("GIT_SSL_CAINFO", "PEM file with the CA certificates that git trusts for git:URL"),
+    ("MAVEN_OPTS", "Maven's local repository, as -Dmaven.repo.local=DIR; MAVEN_ARGS also works"),
     ("AWS_REGION", "region for 'agent ecs' (fallback: AWS_DEFAULT_REGION)"),
     (
         "AWS_ACCESS_KEY_ID",
@@ -89,8 +94,8 @@ pub(crate) const TABLE: &[(&str, &str)] = &[
 /// Returns a variable's value, treating an empty one as unset. Under the name `anchorectl`, its
 /// configuration file is the fallback.
 pub(crate) fn get(name: &str) -> Option<String> {
-    std::env::var(name)
-        .ok()
+    std::env::var_os(name)
+        .map(|value| value.to_string_lossy().into_owned())
         .filter(|value| !value.is_empty())
         .or_else(|| anchorectl::config::value(name))
 }
@@ -125,11 +130,15 @@ pub(crate) fn parse_boolean(text: &str) -> Option<bool> {
     }
 }
 
+/// Returns the names of all variables that have a value.
+pub(crate) fn names() -> impl Iterator<Item = String> {
+    let set = std::env::vars_os().filter(|(_, value)| !value.is_empty());
+    set.map(|(name, _)| name.to_string_lossy().into_owned())
+}
+
 /// Names of the `ANCHORECTL_*` variables that are set but have no effect, sorted.
 pub(crate) fn ignored_anchorectl_variables() -> Vec<String> {
-    let set = std::env::vars_os().filter(|(_, value)| !value.is_empty());
-    let mut names: Vec<String> = set
-        .map(|(name, _)| name.to_string_lossy().into_owned())
+    let mut names: Vec<String> = names()
         .chain(anchorectl::config::variables())
         .filter(|name| name.starts_with("ANCHORECTL_"))
         .filter(|name| !(anchorectl::is_invoked() && anchorectl::defaults::is_supported(name)))
@@ -148,7 +157,7 @@ pub(crate) fn proxy_config() -> ProxyConfig {
         .with_loopback_tunnel()
 }
 
-fn home() -> Option<PathBuf> {
+pub(crate) fn home() -> Option<PathBuf> {
     get(if cfg!(windows) { "USERPROFILE" } else { "HOME" }).map(PathBuf::from)
 }
 
@@ -170,32 +179,29 @@ pub(crate) fn engine_settings() -> kedge_source::EngineSettings {
 /// Returns the engine settings, Git environment and Maven repository that local targets need.
 pub(crate) fn surroundings() -> kedge_source::LocalEnvironment {
     let passed = ["PATH", "HOME", "SSH_AUTH_SOCK", "SYSTEMROOT", "USERPROFILE"];
-    let passed = passed.into_iter().chain(PROXY_VARIABLES);
+    let passed =
+        passed.into_iter().chain(["GIT_SSL_CAINFO", "GIT_SSL_CAPATH"]).chain(PROXY_VARIABLES);
     let with_value = |name: &str| get(name).map(|value| (name.to_owned(), value));
     kedge_source::LocalEnvironment {
         engines: engine_settings(),
         git_environment: passed.filter_map(with_value).collect(),
-        maven: home().and_then(|home| kedge_source::MavenRepository::of_user(&home)),
+        maven: maven_repository(),
     }
+}
+
+fn maven_repository() -> Option<MavenRepository> {
+    let mut options = ["MAVEN_ARGS", "MAVEN_OPTS"].into_iter().filter_map(get);
+    let named = options.find_map(|options| MavenRepository::of_options(&options));
+    named.or_else(|| MavenRepository::of_user(&home()?))
 }
 
 /// Returns the options for discovering this machine's AWS identity.
 pub(crate) fn amazon() -> kedge_registry::Options {
     use kedge_registry::login::{Addresses, IdentityEnvironment};
-    let get = |name: &str| get(name).unwrap_or_default();
-    let surroundings = IdentityEnvironment {
-        aws_region: get("AWS_REGION"),
-        aws_role: get("AWS_ROLE_ARN"),
-        aws_identity_file: get("AWS_WEB_IDENTITY_TOKEN_FILE").into(),
-        aws_container_path: get("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI"),
-        aws_container_url: get("AWS_CONTAINER_CREDENTIALS_FULL_URI"),
-        aws_container_file: get("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE").into(),
-        ..IdentityEnvironment::default()
-    };
     let addresses = Addresses { public: true, ..Addresses::default() };
     kedge_registry::Options {
         addresses,
-        environment: surroundings,
+        environment: IdentityEnvironment::read(get),
         ..kedge_registry::Options::default()
     }
 }
@@ -224,9 +230,44 @@ pub(crate) fn registry_auth_files() -> Vec<PathBuf> {
     let mut files = Vec::new();
     files.extend(get("REGISTRY_AUTH_FILE").map(PathBuf::from));
     files.extend(docker_config_dir().map(|directory| directory.join("config.json")));
-    files.extend(get("XDG_RUNTIME_DIR").map(|d| PathBuf::from(d).join("containers/auth.json")));
-    files.extend(home().map(|d| d.join(".config/containers/auth.json")));
+    files.extend(podman_runtime_dir().map(|directory| directory.join("auth.json")));
+    files.extend(xdg("XDG_CONFIG_HOME", ".config").map(|base| base.join("containers/auth.json")));
+    files.extend(home().map(|home| home.join(".config/containers/auth.json")));
+    files.dedup();
     files
+}
+
+/// Source: `getPathToAuthWithOS` in containers/image.
+fn podman_runtime_dir() -> Option<PathBuf> {
+    let named = get("XDG_RUNTIME_DIR").map(|base| PathBuf::from(base).join("containers"));
+
+    #[cfg(target_os = "linux")]
+    let named = named.or_else(|| {
+        let user = std::os::unix::fs::MetadataExt::uid(&std::fs::metadata("/proc/self").ok()?);
+        Some(format!("/run/containers/{user}").into())
+    });
+    named
+}
+
+/// Returns Podman's `registries.conf`, and the directories of its drop-in files.
+pub(crate) fn registries_conf_places() -> (Option<PathBuf>, Vec<PathBuf>) {
+    let system = PathBuf::from("/etc/containers");
+    let user = home().map(|home| home.join(".config/containers"));
+
+    // The user's file hides the system's file and its drop-in files.
+    let has_user_file = user.as_ref().is_some_and(|base| base.join("registries.conf").exists());
+    let bases: Vec<PathBuf> = (!has_user_file).then_some(system).into_iter().chain(user).collect();
+
+    let named = get("CONTAINERS_REGISTRIES_CONF").map(PathBuf::from);
+    let main = named.or_else(|| Some(bases.first()?.join("registries.conf")));
+    (main, bases.iter().map(|base| base.join("registries.conf.d")).collect())
+}
+
+/// Grype's configuration files outside the working directory.
+pub(crate) fn grype_files() -> Vec<PathBuf> {
+    let in_home = home().map(|home| home.join(".grype.yaml"));
+    let in_config = xdg("XDG_CONFIG_HOME", ".config").map(|base| base.join("grype/config.yaml"));
+    in_home.into_iter().chain(in_config).collect()
 }
 
 /// AnchoreCTL's configuration files, in its search order.

@@ -6,6 +6,7 @@
 //! `cli` defines the global flags, and `commands` has one module per top-level command. Each
 //! command receives a `Session`. `node` connects to a node through `kedge-client`, `output` writes
 //! data to stdout, `ui` writes progress and warnings to stderr, and `exit` defines the exit codes.
+//! `foreign` warns about the settings of other tools that have no effect.
 //!
 //! Local commands use the same engines as a node, so the same input and vulnerability data give the
 //! same result. This crate must not depend on a node's internals: it uses only the types in
@@ -18,6 +19,7 @@ mod context;
 mod credentials;
 mod environment;
 mod exit;
+mod foreign;
 mod help;
 mod input;
 mod limits;
@@ -120,6 +122,7 @@ fn main() -> ExitCode {
     };
     cli.global.color.choose();
     let session = Session::new(&cli.global);
+    session.ui.install();
     for name in environment::ignored_anchorectl_variables() {
         session.ui.warn(&format!("{name} is ignored; see 'kedgectl help environment'"));
     }

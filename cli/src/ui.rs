@@ -3,13 +3,26 @@
 use crate::output::table::plain;
 use indicatif::{MultiProgress, ProgressBar, ProgressStyle};
 use serde_json::json;
+use std::collections::BTreeSet;
 use std::io::{IsTerminal, Write};
-use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{LazyLock, Mutex, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
 /// Gives each running stage its own line.
 static BARS: LazyLock<MultiProgress> = LazyLock::new(MultiProgress::new);
+
+static INSTALLED: OnceLock<Ui> = OnceLock::new();
+
+/// Warns about a setting of the process, which a command may read several times.
+pub(crate) fn warn_once(text: &str) {
+    static SHOWN: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+
+    let is_new = SHOWN.lock().unwrap_or_else(PoisonError::into_inner).insert(text.to_owned());
+    if let Some(ui) = INSTALLED.get().filter(|_| is_new) {
+        ui.warn(text);
+    }
+}
 
 /// `--progress`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -54,6 +67,11 @@ impl Ui {
             ProgressMode::None => ProgressDisplay::Nothing,
         };
         Self { shown, verbose, interactive: terminal && std::io::stdin().is_terminal() }
+    }
+
+    /// Makes [`warn_once`] print through this instance.
+    pub(crate) fn install(self) {
+        INSTALLED.get_or_init(|| self);
     }
 
     /// Prints a warning, even if progress is hidden.

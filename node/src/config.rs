@@ -4,7 +4,7 @@
 //! error that suggests the closest known key. `cluster` has the peer settings, and `adapter` reads
 //! the variables of Anchore's Harbor adapter.
 
-mod adapter;
+pub(crate) mod adapter;
 mod clock_offset;
 mod cluster;
 
@@ -349,7 +349,7 @@ fn overlay(config: &mut Config, environment: &Environment) -> Result<(), ConfigE
         config.work.ca_bundle = value;
     }
     config.work.proxy_variables = ProxyVariables::read(get);
-    config.work.registries.surroundings = surroundings(environment);
+    config.work.registries.surroundings = IdentityEnvironment::read(get);
     config.work.registries.addresses.read_environment(|name| environment.get(name).cloned());
     if let Some(value) = get(environment::FEEDS_MIRROR) {
         config.work.feeds.mirror = value;
@@ -361,23 +361,6 @@ fn overlay(config: &mut Config, environment: &Environment) -> Result<(), ConfigE
         config.work.analyzer_count = value;
     }
     Ok(())
-}
-
-/// Reads the machine's cloud identity from the environment.
-fn surroundings(environment: &Environment) -> IdentityEnvironment {
-    let get = |name: &str| environment.get(name).cloned().unwrap_or_default();
-    IdentityEnvironment {
-        aws_region: get("AWS_REGION"),
-        aws_role: get("AWS_ROLE_ARN"),
-        aws_identity_file: get("AWS_WEB_IDENTITY_TOKEN_FILE").into(),
-        aws_container_path: get("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI"),
-        aws_container_url: get("AWS_CONTAINER_CREDENTIALS_FULL_URI"),
-        aws_container_file: get("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE").into(),
-        azure_authority: get("AZURE_AUTHORITY_HOST"),
-        azure_tenant: get("AZURE_TENANT_ID"),
-        azure_client: get("AZURE_CLIENT_ID"),
-        azure_identity_file: get("AZURE_FEDERATED_TOKEN_FILE").into(),
-    }
 }
 
 fn check_log_filter(place: &str, filter: &str) -> Result<(), ConfigError> {

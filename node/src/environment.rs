@@ -1,6 +1,8 @@
 //! All environment variables that the node reads.
 
 use kedge_actors::proxy::PROXY_VARIABLES;
+use kedge_actors::registries::options::IdentityEnvironment;
+use kedge_egress::ProxyVariables;
 use std::collections::BTreeMap;
 
 /// Path of the configuration file.
@@ -67,6 +69,7 @@ pub const IDENTITY: &[&str] = &[
     "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI",
     "AWS_CONTAINER_CREDENTIALS_FULL_URI",
     "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE",
+    "AWS_EC2_METADATA_DISABLED",
     "AZURE_AUTHORITY_HOST",
     "AZURE_TENANT_ID",
     "AZURE_CLIENT_ID",
@@ -179,12 +182,28 @@ fn is_ours(name: &str) -> bool {
         || name == SSL_CERT_FILE
         || is_of_adapter(name)
         || IDENTITY.contains(&name)
+        || IdentityEnvironment::is_unsupported(name)
         || PROXY_VARIABLES.contains(&name)
         || SERVICE_MANAGER_VARIABLES.contains(&name)
 }
 
 fn is_of_adapter(name: &str) -> bool {
     name.starts_with(ADAPTER) || name == ADAPTER_USER
+}
+
+/// Returns the variables of other tools that are set, and that a user could expect to have an effect.
+#[must_use]
+pub fn ignored(environment: &Environment) -> Vec<&str> {
+    let is_ignored = |name: &&str| {
+        IdentityEnvironment::is_unsupported(name) || crate::config::adapter::is_unsupported(name)
+    };
+    let set = environment.iter().filter(|(_, value)| !value.is_empty());
+    let mut names: Vec<&str> = set.map(|(name, _)| name.as_str()).filter(is_ignored).collect();
+
+    if ProxyVariables::read(|name| environment.get(name).cloned()).ignores_all_proxy() {
+        names.push("ALL_PROXY");
+    }
+    names
 }
 
 /// Returns the first unknown variable and the closest known name.
@@ -200,6 +219,7 @@ pub fn unknown(environment: &Environment) -> Option<(String, Option<&'static str
             && !is_of_adapter(name)
             && !KNOWN.contains(&name)
             && !IDENTITY.contains(&name)
+            && !IdentityEnvironment::is_unsupported(name)
             && !PROXY_VARIABLES.contains(&name)
             && !SERVICE_MANAGER_VARIABLES.contains(&name)
             && !KEDGECTL_VARIABLES.contains(&name)
@@ -220,6 +240,23 @@ pub fn nearest<'a>(word: &str, candidates: impl IntoIterator<Item = &'a str>) ->
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn unsupported_variables_of_other_tools_are_ignored_but_not_unknown() {
+        let variables = [
+            ("ALL_PROXY", "socks5://127.0.0.1:1"),
+            ("AWS_ENDPOINT_URL_S3", "http://127.0.0.1:1"),
+            ("AWS_PROFILE", ""),
+            ("AWS_REGION", "eu-west-1"),
+            ("SCANNER_ADAPTER_API_KEY", "misspelled"),
+            ("SCANNER_ADAPTER_REPORT_CACHE_TTL", "180"),
+        ];
+        let environment = variables.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
+
+        let expected = ["AWS_ENDPOINT_URL_S3", "SCANNER_ADAPTER_API_KEY", "ALL_PROXY"];
+        assert_eq!(ignored(&environment), expected);
+        assert_eq!(unknown(&environment), None);
+    }
 
     #[test]
     fn a_misspelled_variable_gets_a_suggestion() {

@@ -230,6 +230,10 @@ fn main() -> ExitCode {
     if matches!(verb, NodeCommand::Up(_) | NodeCommand::Join { .. }) {
         procfs::warn_if_unmounted();
     }
+    for variable in environment::ignored(&environment) {
+        tracing::warn!(variable, "ignoring an unsupported environment variable");
+    }
+
     let manager = ServiceManager::of(&environment);
     exit_code(run(verb, &config, StartupSecrets { password, join_token }, &manager))
 }

@@ -5,6 +5,7 @@
 
 mod access;
 mod ecs;
+mod kubeconfig_types;
 mod kubernetes;
 mod login;
 

@@ -67,6 +67,8 @@ pub(crate) async fn run(session: &Session, args: AttestArgs) -> Result<Exit, Fai
         );
     }
     let key = read_key(session, &args.key)?;
+
+    crate::foreign::warn_about_sigstore();
     let (client, endpoint) = args.registry.connect(&reference)?;
     let source = |it: &Reference| RegistrySource::new(client.clone(), endpoint.clone(), it.clone());
     if let Some(platform) = &args.platform {

@@ -166,6 +166,10 @@ async fn generate_one(
     outputs: &[Spec<SbomFormat>],
 ) -> Result<Exit, Failure> {
     let mut content = target::open(session.ui, located, flags).await?;
+    if let Some(reference) = &content.reference {
+        crate::foreign::registries_conf::warn_about_short_name(&args.target, reference);
+    }
+
     if let Some(name) = &args.name {
         content.info.name.clone_from(name);
     }

@@ -88,6 +88,8 @@ pub(crate) async fn run(session: &Session, args: VerifyArgs) -> Result<Exit, Fai
     let dataset = signers.need_public_root().then(|| args.database.open().ok()).flatten();
     let trust = signers.trust(dataset.as_ref().and_then(|dataset| dataset.trusted_root()))?;
     let trust = trust.ok_or_else(|| Failure::usage(NO_SIGNERS))?;
+
+    crate::foreign::warn_about_sigstore();
     let (client, endpoint) = args.registry.connect(&reference)?;
     let stage = session.ui.stage("Verifying signatures");
     let (digest, index) = match &args.platform {

@@ -3,6 +3,7 @@
 
 use crate::exit::Failure;
 use crate::limits::{CONFIG_BYTES_MAX, HELPER_TIMEOUT};
+use crate::ui::warn_once;
 use kedge_registry::{Credential, Password};
 use serde::Deserialize;
 use std::io::{ErrorKind, Read, Write};
@@ -15,9 +16,9 @@ const TOKEN_USER: &str = "<token>";
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
 struct HelperOutput {
-    #[serde(default)]
+    #[serde(default, alias = "username")]
     username: String,
-    #[serde(default)]
+    #[serde(default, alias = "secret")]
     secret: String,
 }
 
@@ -41,14 +42,20 @@ pub(super) fn get_credential(name: &str, server: &str) -> Result<Option<Credenti
         .spawn();
     let mut child = match started {
         Ok(child) => child,
-        // A helper that is not installed has no credentials.
-        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
+        Err(error) if error.kind() == ErrorKind::NotFound => {
+            warn_once(&format!("{program} is not installed, so its credentials are not used"));
+            return Ok(None);
+        }
         Err(error) => return Err(failed(&error.to_string())),
     };
     let (text, is_fine) =
         run_helper(&mut child, server).map_err(|error| failed(&error.to_string()))?;
     if !is_fine {
         let text = text.trim();
+        if text.is_empty() {
+            warn_once(&format!("{program} failed for {server}, so its credentials are not used"));
+        }
+
         // Docker's own helpers print this on standard output.
         let is_unknown = text.is_empty() || text.contains("credentials not found");
         return if is_unknown { Ok(None) } else { Err(failed("the helper exited with an error")) };

@@ -282,6 +282,20 @@ fn a_revision_has_its_submodules_and_no_directory_replaces_it() {
 }
 
 #[test]
+fn a_submodule_of_a_git_target_is_a_gap() {
+    let mut home = home(&RECORDS);
+    home.set("PATH", &std::env::var("PATH").unwrap());
+    project(&home, "repo/library", &["parse@1.0.0"]);
+    commit_in(&home, "repo/library");
+    put(&home.path("repo"), ".gitmodules", "[submodule \"library\"]\npath = library\n");
+    commit(&home);
+
+    let run = gate(&home, "git:repo", &[]);
+    assert_eq!(run.code, 1, "{run:?}");
+    assert!(run.stdout.contains("Git submodule is not fetched"), "{run:?}");
+}
+
+#[test]
 #[cfg(unix)]
 fn a_list_that_links_out_of_the_target_is_a_gap() {
     let home = home(&[]);

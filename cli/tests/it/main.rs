@@ -13,6 +13,7 @@ mod first_scan;
 mod first_sync;
 mod fix_plan;
 mod fixtures;
+mod foreign;
 mod help;
 mod image_vuln;
 mod install;

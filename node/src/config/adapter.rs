@@ -11,6 +11,25 @@ use crate::environment::{ADAPTER, ADAPTER_USER, Environment};
 /// Minimum length of the key. Unlike password attempts, key attempts are not rate-limited.
 const KEY_CHARS_MIN: usize = 16;
 
+/// The variables that [`overlay`] reads, and those that a node does not need. The caches are omitted.
+const KNOWN: [&str; 10] = [
+    "LISTEN_ADDR",
+    "LOG_LEVEL",
+    "LOG_FORMAT",
+    "TLS_CERT_FILE",
+    "TLS_KEY_FILE",
+    "FILTER_VENDOR_IGNORED",
+    "REGISTRY_TLS_VERIFY",
+    "APIKEY",
+    "TLS_VERIFY",
+    "FULL_VULN_DESCRIPTIONS",
+];
+
+pub(crate) fn is_unsupported(variable: &str) -> bool {
+    let name = variable.strip_prefix(ADAPTER);
+    name.is_some_and(|name| !KNOWN.contains(&name) && !name.contains("_CACHE_"))
+}
+
 /// Applies the variables on top of the file's settings.
 pub(super) fn overlay(config: &mut Config, environment: &Environment) -> Result<(), ConfigError> {
     let get = |name: &str| {

@@ -99,6 +99,9 @@ impl Options {
 
     pub(crate) fn url(&self) -> Result<Url, String> {
         let text = match self.endpoint.as_str() {
+            "" if self.region.starts_with("cn-") => {
+                format!("https://s3.{}.amazonaws.com.cn", self.region)
+            }
             "" => format!("https://s3.{}.amazonaws.com", self.region),
             given => given.to_owned(),
         };
@@ -126,13 +129,14 @@ impl Options {
         keys_in(&text).ok_or_else(|| {
             format!(
                 "credentials_file {place} must contain aws_access_key_id and \
-                 aws_secret_access_key"
+                 aws_secret_access_key, without role_arn"
             )
         })
     }
 }
 
-/// Parses the first profile of a credentials file that has an access key.
+/// Parses the default profile if it has an access key, and otherwise the first profile that has one. Returns
+/// `None` for a profile that assumes a role, because its key is another identity.
 fn keys_in(text: &str) -> Option<Keys> {
     let lines: Vec<&str> = text.lines().map(str::trim).collect();
     let value = |profile: &[&str], name: &str| {
@@ -142,8 +146,17 @@ fn keys_in(text: &str) -> Option<Keys> {
         })
     };
 
-    let mut profiles = lines.split(|line| line.starts_with('['));
+    let default =
+        lines.iter().position(|line| *line == "[default]").map(|index| &lines[index + 1..]);
+    let is_header = |line: &&str| line.starts_with('[');
+    let default = default.and_then(|rest| rest.split(is_header).next());
+
+    let mut profiles = default.into_iter().chain(lines.split(is_header));
     let (profile, id) = profiles.find_map(|it| Some((it, value(it, "aws_access_key_id")?)))?;
+    if value(profile, "role_arn").is_some() {
+        return None;
+    }
+
     Some(Keys {
         id: id.to_string(),
         secret: value(profile, "aws_secret_access_key")?,
@@ -199,6 +212,15 @@ mod tests {
         );
         assert_eq!(format!("{keys:?}"), "Keys(AK)");
         assert!(keys_in("aws_access_key_id = AK").is_none());
+    }
+
+    #[test]
+    fn the_default_profile_wins_unless_it_assumes_a_role() {
+        let text = "[b]\naws_access_key_id=B\naws_secret_access_key=b\n\
+                    [default]\naws_access_key_id=A\naws_secret_access_key=a\n";
+
+        assert_eq!(keys_in(text).unwrap().id, "A");
+        assert!(keys_in(&format!("{text}role_arn=arn:aws:iam::123456789012:role/r")).is_none());
     }
 
     #[test]

@@ -125,8 +125,10 @@ impl Api {
     pub(super) fn new(access: Access) -> Result<Self, Error> {
         let trust = if access.insecure {
             Trust::AnyCertificate
+        } else if access.certificates.is_empty() {
+            Trust::Roots(Vec::new())
         } else {
-            Trust::Roots(access.certificates.clone())
+            Trust::Only(access.certificates.clone())
         };
         let proxy = access.proxy.as_ref().map(|proxy| proxy.url_with_login().into());
         let headers = access.impersonation.as_ref().map(Impersonation::headers).transpose()?;

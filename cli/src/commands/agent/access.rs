@@ -1,9 +1,10 @@
 //! Loads Kubernetes API credentials from the pod's service account or from a kubeconfig.
 
-use super::login::{self, field, items};
+use super::kubeconfig_types;
+use super::login::{self, field, is_true, items};
 use crate::exit::Failure;
 use crate::ui::Ui;
-use crate::{environment, input, node};
+use crate::{environment, foreign, input, node};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use kedge_agent::kubernetes::{Access, Impersonation, Login, Secret};
@@ -22,6 +23,11 @@ pub(super) fn from_pod() -> Result<(Access, String), Failure> {
         return Err(Failure::usage("not running in a Kubernetes pod")
             .hint("pass --kubeconfig, for example ~/.kube/config"));
     };
+    foreign::warn_about(
+        &["KUBECONFIG"],
+        "without --kubeconfig, the agent watches its pod's cluster",
+    );
+
     let host = if host.contains(':') { format!("[{host}]") } else { host };
     let folder = Path::new(ACCOUNT);
     let namespace = std::fs::read_to_string(folder.join("namespace")).unwrap_or_default();
@@ -69,6 +75,8 @@ fn read(
     context: Option<&str>,
     warn: &mut dyn FnMut(&str),
 ) -> Result<Access, String> {
+    kubeconfig_types::check(config)?;
+
     let name = context.or_else(|| config.field("current-context")).unwrap_or_default();
     let context = named(config, "contexts", "context", name)?;
     let cluster =
@@ -76,22 +84,15 @@ fn read(
     let user = named(config, "users", "user", context.field("user").unwrap_or_default())?;
     let server = cluster.field("server").unwrap_or_default();
     let server = Url::parse(server).map_err(|error| format!("server '{server}': {error}"))?;
-    let certificates =
-        match (cluster.field("certificate-authority-data"), cluster.field("certificate-authority"))
-        {
-            (Some(data), _) => {
-                let pem = STANDARD
-                    .decode(data)
-                    .map_err(|error| format!("certificate-authority-data: {error}"))?;
-                kedge_egress::certificates(&pem)?
-            }
-            (None, Some(file)) => {
-                node::certificates(&folder.join(file)).map_err(|failure| failure.message)?
-            }
-            (None, None) => Vec::new(),
-        };
+    let certificates = certificates(cluster, folder)?;
     let login = login::read(user, cluster, folder)?;
-    let insecure = cluster.field("insecure-skip-tls-verify") == Some("true");
+    let insecure = is_true(cluster, "insecure-skip-tls-verify");
+    if insecure && !certificates.is_empty() {
+        warn("the certificate authority is ignored, because insecure-skip-tls-verify is true");
+    }
+    if let Some(text) = login::ignored_credentials(user, &server) {
+        warn(text);
+    }
     if login::has_auth_provider(user) {
         warn(
             "auth-provider is not supported and is ignored; use a token, certificate or exec plugin",
@@ -110,6 +111,22 @@ fn read(
     });
     let impersonation = impersonation(user, warn);
     Ok(Access { server, login, certificates, insecure, proxy, impersonation })
+}
+
+fn certificates(cluster: &Yaml<'_>, folder: &Path) -> Result<Vec<Vec<u8>>, String> {
+    let name = "certificate-authority-data";
+    let Some(data) = field(cluster, name) else {
+        let file = field(cluster, "certificate-authority");
+        let read = |file| node::certificates(&folder.join(file)).map_err(|failure| failure.message);
+        return file.map_or(Ok(Vec::new()), read);
+    };
+
+    let pem = STANDARD.decode(data).map_err(|error| format!("{name}: {error}"))?;
+    let certificates = kedge_egress::certificates(&pem)?;
+    if certificates.is_empty() {
+        return Err(format!("{name} contains no PEM certificate"));
+    }
+    Ok(certificates)
 }
 
 fn impersonation(user: &Yaml<'_>, warn: &mut dyn FnMut(&str)) -> Option<Impersonation> {
@@ -187,6 +204,8 @@ users:
             ("tls-server-name: other", "token: t", "tls-server-name"),
             ("", "{token: t, auth-provider: {name: oidc}}", "auth-provider"),
             ("", "{token: t, as-groups: [a]}", "as-groups"),
+            ("", "{token: t, username: u, password: canary}", "username"),
+            ("", "{token: t, client-certificate: c}", "client-certificate"),
         ] {
             let (text, mut warnings) = (config_with(cluster, user), String::new());
             let config = yaml::document(&text).unwrap();
@@ -195,6 +214,22 @@ users:
         }
         let error = of(&config_with("", "auth-provider: {name: oidc}"), None).unwrap_err();
         assert!(error.starts_with("auth-provider is not supported"), "{error}");
+    }
+
+    #[test]
+    fn a_file_that_kubectl_rejects_is_rejected() {
+        for (text, expected) in [
+            (config_with("certificate-authority-data: eA==", "token: t"), "no PEM certificate"),
+            (config_with("insecure-skip-tls-verify: maybe", "token: t"), "must be true or false"),
+            (config_with("", "{token: t, as: [a]}"), "'as' must be a string"),
+            (config_with("", "{token: t, as: a, as-groups: g}"), "'as-groups' must be a list"),
+            (config_with("", "exec: {command: c, env: {A: b}}"), "'env' must be a list"),
+            (CONFIG.replace("name: two", "name: one"), "'one' is defined twice"),
+            (format!("{CONFIG}current-context: two\n"), "'current-context' is defined twice"),
+        ] {
+            let error = of(&text, None).unwrap_err();
+            assert!(error.contains(expected), "{expected}: {error}");
+        }
     }
 
     #[test]

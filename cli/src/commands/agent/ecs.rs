@@ -2,12 +2,13 @@
 
 use super::{ScopeArgs, agent_logger, instance};
 use crate::exit::Failure;
-use crate::{Session, environment};
+use crate::{Session, environment, foreign};
 use clap::Args;
 use kedge_agent::ecs::{Addresses, KeyProvider, MachineKeys, Options};
 use kedge_artifact::time::Timestamp;
 use kedge_egress::signature::Keys;
 use kedge_registry::Client;
+use kedge_registry::login::IdentityEnvironment;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 use url::Url;
@@ -37,13 +38,15 @@ pub(crate) struct EcsArgs {
 fn keys() -> Result<KeyProvider, Failure> {
     let given = (environment::get("AWS_ACCESS_KEY_ID"), environment::get("AWS_SECRET_ACCESS_KEY"));
     if let (Some(id), Some(secret)) = given {
-        let session = environment::get("AWS_SESSION_TOKEN");
+        let session = environment::first(&["AWS_SESSION_TOKEN", "AWS_SECURITY_TOKEN"]);
         return Ok(Arc::new(move |_| -> MachineKeys {
             let (secret, session) = (secret.clone().into(), session.clone().map(Into::into));
             let keys = Keys { id: id.clone(), secret, session };
             Box::pin(std::future::ready(Ok(keys)))
         }));
     }
+
+    check_machine_role_is_intended()?;
     let client = Client::new(environment::amazon()).map_err(Failure::error)?;
     Ok(Arc::new(move |region| -> MachineKeys {
         let client = client.clone();
@@ -57,7 +60,26 @@ fn keys() -> Result<KeyProvider, Failure> {
     }))
 }
 
+/// The machine's role may belong to another account, whose workloads would look like the intended ones.
+fn check_machine_role_is_intended() -> Result<(), Failure> {
+    let keys = ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"];
+    let mut names = keys.iter().chain(IdentityEnvironment::AWS_PROFILE_VARIABLES);
+
+    if let Some(name) = names.find(|name| environment::get(name).is_some()) {
+        let what = format!("{name} is set, but the agent needs both {} and {}", keys[0], keys[1]);
+        let hint = "set them with 'aws configure export-credentials --format env', or unset it to \
+                    use this machine's role";
+        return Err(Failure::usage(what).hint(hint));
+    }
+
+    foreign::warn_about_aws_credentials();
+    Ok(())
+}
+
 pub(super) async fn run(session: &Session, args: EcsArgs) -> Result<(), Failure> {
+    foreign::warn_about_aws_connections();
+    let keys = keys()?;
+
     let mut regions = args.regions;
     if regions.is_empty() {
         let names = ["AWS_REGION", "AWS_DEFAULT_REGION"];
@@ -78,6 +100,6 @@ pub(super) async fn run(session: &Session, args: EcsArgs) -> Result<(), Failure>
         version: env!("CARGO_PKG_VERSION").to_owned(),
     };
     let nodes = args.scope.nodes(session)?;
-    let agent = kedge_agent::ecs::run(options, keys()?, nodes, agent_logger(session.ui));
+    let agent = kedge_agent::ecs::run(options, keys, nodes, agent_logger(session.ui));
     agent.await.map_err(Failure::error)
 }

@@ -2,6 +2,7 @@
 //!
 //! Source: `tools/clientcmd/api/v1/types.go` and `tools/clientcmd/loader.go` in client-go 0.34.
 
+use super::kubeconfig_types::parse_boolean;
 use crate::input;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -10,6 +11,7 @@ use kedge_catalogers::yaml::Yaml;
 use serde_json::{Value, json};
 use std::path::Path;
 use std::sync::Arc;
+use url::Url;
 
 const PLUGIN_VERSIONS: [&str; 2] =
     ["client.authentication.k8s.io/v1", "client.authentication.k8s.io/v1beta1"];
@@ -19,7 +21,11 @@ const PLUGIN_EXTENSION: &str = "client.authentication.k8s.io/exec";
 /// Paths are relative to `folder`. As in `kubectl`, a token or certificate overrides a plugin.
 pub(super) fn read(user: &Yaml<'_>, cluster: &Yaml<'_>, folder: &Path) -> Result<Login, String> {
     let token = field(user, "token").map(|text| Secret::Text(text.to_owned().into()));
-    let token = token.or_else(|| Some(Secret::File(folder.join(field(user, "tokenFile")?))));
+
+    // The file is rotated, so it takes precedence if it exists.
+    let file = field(user, "tokenFile").map(|file| folder.join(file));
+    let token = file.filter(|file| token.is_none() || file.is_file()).map(Secret::File).or(token);
+
     // `kubectl proxy` handles authentication itself.
     if field(cluster, "server").is_some_and(|server| server.starts_with("http:")) {
         return Ok(Login::Static { token, certificate: None });
@@ -45,6 +51,26 @@ pub(super) fn read(user: &Yaml<'_>, cluster: &Yaml<'_>, folder: &Path) -> Result
          service account with 'kubectl create token NAME'",
     )?;
     Ok(Login::Plugin(Arc::new(Plugin::new(plugin_command(exec, cluster, folder)?))))
+}
+
+/// Describes credentials that `kubectl` would treat differently.
+pub(super) fn ignored_credentials(user: &Yaml<'_>, server: &Url) -> Option<&'static str> {
+    let has = |name: &str| field(user, name).or(field(user, &format!("{name}-data"))).is_some();
+    let is_local = matches!(server.host_str(), Some("localhost" | "127.0.0.1" | "[::1]"));
+
+    if server.scheme() == "http" {
+        let is_exposed = !is_local && (has("token") || has("tokenFile"));
+        return is_exposed.then_some("the token is sent without TLS; use an https:// server");
+    }
+    if has("username") {
+        return Some("username and password are not supported and are ignored");
+    }
+    (has("client-certificate") && !has("client-key"))
+        .then_some("client-certificate is ignored without a key; set client-key")
+}
+
+pub(super) fn is_true(map: &Yaml<'_>, name: &str) -> bool {
+    map.field(name).and_then(parse_boolean) == Some(true)
 }
 
 pub(super) fn has_auth_provider(user: &Yaml<'_>) -> bool {
@@ -90,7 +116,7 @@ fn plugin_command(
         return Err(what.to_owned());
     }
     let is_path = command.contains(std::path::is_separator);
-    let needs_cluster = exec.field("provideClusterInfo") == Some("true");
+    let needs_cluster = is_true(exec, "provideClusterInfo");
     Ok(PluginCommand {
         program: if is_path { folder.join(command) } else { command.into() },
         args: items(exec, "args").map(|arg| arg.text().unwrap_or_default().to_owned()).collect(),
@@ -109,7 +135,7 @@ fn describe_cluster(cluster: &Yaml<'_>, folder: &Path) -> Result<Value, String> 
         let pem = input::document(&folder.join(file)).map_err(|failure| failure.message)?;
         description["certificate-authority-data"] = STANDARD.encode(pem).into();
     }
-    if cluster.field("insecure-skip-tls-verify") == Some("true") {
+    if is_true(cluster, "insecure-skip-tls-verify") {
         description["insecure-skip-tls-verify"] = true.into();
     }
     for name in ["proxy-url", "tls-server-name"] {

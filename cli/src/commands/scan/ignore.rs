@@ -95,6 +95,12 @@ impl IgnoreFile {
         } else {
             let is_trivy =
                 path.file_name().is_some_and(|it| it.to_string_lossy().contains("trivyignore"));
+            if !is_trivy && trivyignore::has_expiry_in_comment(content) {
+                let advice =
+                    "write until=DATE before the '#', or put 'trivyignore' in the file's name";
+                session.ui.warn(&format!("{name}: exp:DATE in a comment is ignored; {advice}"));
+            }
+
             let entries =
                 if is_trivy { parse(&trivyignore::to_native(content)) } else { parse(content) };
             gaps = parse_gaps(content).map_err(|what| invalid(format!("{name}:{what}")))?;

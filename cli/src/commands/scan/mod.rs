@@ -53,7 +53,7 @@ pub(crate) use arguments::{ScanArgs, fix_state, severity};
 use crate::exit::{Exit, Failure};
 use crate::output::Spec;
 use crate::text;
-use crate::{Session, input};
+use crate::{Session, foreign, input};
 use baseline::{LocatedBaseline, ReadBaseline};
 use data::Advisories;
 use gaps::Gaps;
@@ -77,7 +77,8 @@ use waivers::ScanWaivers;
 const STALE_AFTER: Duration = Duration::from_secs(5 * 86_400);
 
 pub(crate) async fn run(session: &Session, mut args: ScanArgs) -> Result<Exit, Failure> {
-    trivy::warn_about_variables(session.ui);
+    foreign::warn_about_scanners(trivy::replace_variable, &args.ignore_file);
+    foreign::warn_about_connections();
     trivy::translate(&mut args)?;
     args.enable_feed.retain(|name| !name.is_empty());
     args.target_flags.secrets |= args.fail_on_secrets;
@@ -101,6 +102,10 @@ pub(crate) async fn run(session: &Session, mut args: ScanArgs) -> Result<Exit, F
 
     let criteria = data::Criteria { args: &args, ignored: &ignored, policy: policy.as_ref() };
     let mut content = data.read_target(session, located, criteria).await?;
+    if let Some(reference) = &content.reference {
+        foreign::registries_conf::warn_about_short_name(&args.target, reference);
+    }
+
     let registry = &args.target_flags.registry;
     let attached_vex =
         signatures::apply(session, trust.as_ref(), policy.as_ref(), registry, &mut content).await?;

@@ -1,8 +1,8 @@
 //! The flags for connections to registries.
 
-use crate::credentials;
 use crate::exit::Failure;
 use crate::node::certificates;
+use crate::{credentials, foreign};
 use clap::Args;
 use kedge_artifact::reference::Reference;
 use kedge_egress::Network;
@@ -37,6 +37,9 @@ impl RegistryFlags {
 
     /// Returns a client for the reference's registry, with the local credentials.
     pub(crate) fn connect(&self, reference: &Reference) -> Result<(Client, Endpoint), Failure> {
+        foreign::warn_about_connections();
+        foreign::registries_conf::warn_about_redirection(reference);
+
         let endpoint =
             credentials::endpoint(reference, !self.registry_insecure, self.is_other_registry)?;
         let extra_roots =

@@ -115,6 +115,8 @@ pub(super) async fn apply(
         content.attestations = Some(Attestations::unavailable(reason));
         return Ok(Vec::new());
     };
+
+    crate::foreign::warn_about_sigstore();
     let (client, endpoint) = registry.connect(reference)?;
     let index = content.analysis.as_ref().and_then(|analysis| analysis.index);
     let (stage, known) = (session.ui.stage("Verifying signatures"), Discovery::default());

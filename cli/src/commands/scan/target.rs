@@ -5,10 +5,9 @@ pub(crate) use super::progress::packages;
 use super::progress::{layers, notifying, sink};
 use super::registry::RegistryFlags;
 use crate::commands::classifiers::ClassifierFlags;
-use crate::environment;
 use crate::exit::Failure;
-use crate::input;
 use crate::ui::Ui;
+use crate::{environment, foreign, input};
 use clap::Args;
 use kedge_artifact::attestation::Attestations;
 use kedge_artifact::image::{Platform, PlatformError};
@@ -91,8 +90,13 @@ impl FromStr for Platforms {
 
 impl TargetFlags {
     /// Returns the platform for a command that reads a single image.
-    fn one_platform(&self) -> Result<Option<Platform>, Failure> {
+    fn one_platform(&self, spec: &TargetSpec) -> Result<Option<Platform>, Failure> {
         match &self.platform {
+            None if matches!(spec, TargetSpec::Registry(_)) => {
+                let name = "DOCKER_DEFAULT_PLATFORM";
+                let platform = environment::get(name).map(|text| text.parse()).transpose();
+                platform.map_err(|error: PlatformError| Failure::usage(format!("{name}: {error}")))
+            }
             None => Ok(None),
             Some(Platforms::Some(platforms)) if platforms.len() == 1 => {
                 Ok(platforms.first().cloned())
@@ -361,11 +365,13 @@ async fn source(
 ) -> Result<Arc<dyn ImageSource>, Failure> {
     Ok(match spec {
         TargetSpec::Registry(reference) => {
+            foreign::warn_about_content_trust();
             let (client, endpoint) = flags.registry.connect(reference)?;
             let source = RegistrySource::new(client, endpoint, reference.clone());
             Arc::new(if flags.partial_pull { source.in_part() } else { source })
         }
         TargetSpec::Directory(path) => {
+            foreign::warn_about_maven(path);
             let source = DirectorySource::new(path.clone()).without(excluded.clone());
             Arc::new(source.with_maven(environment::surroundings().maven))
         }
@@ -375,6 +381,10 @@ async fn source(
         | TargetSpec::Engine { .. }
         | TargetSpec::Git(_)
         | TargetSpec::File(_) => {
+            if let TargetSpec::Git(location) = spec {
+                foreign::warn_about_git(&location.repository);
+            }
+
             let opened = open_local(spec.clone(), &environment::surroundings()).await?;
             opened.expect("only registries are not local")
         }
@@ -386,7 +396,7 @@ async fn analyze(
     spec: &TargetSpec,
     flags: &TargetFlags,
 ) -> Result<TargetAnalysis, Failure> {
-    let platform = flags.one_platform()?;
+    let platform = flags.one_platform(spec)?;
     let excluded = flags.excluded()?;
     let source = source(spec, flags, &excluded).await?;
     let stage = Arc::new(ui.stage(&format!("Reading {spec}")));

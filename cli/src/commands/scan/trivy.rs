@@ -5,7 +5,6 @@ use super::render::ScanFormat;
 use crate::environment;
 use crate::exit::{Exit, Failure};
 use crate::output::Spec;
-use crate::ui::Ui;
 use clap::Args;
 use clap::error::ContextKind;
 use kedge_artifact::advisory::SeverityRank;
@@ -39,25 +38,15 @@ const GATE_FLAGS: [&str; 8] = [
     "--platform",
 ];
 
-/// Warns about the variables that set Trivy's flags. They are not applied, because they may be meant
-/// for Trivy in the same pipeline.
-pub(super) fn warn_about_variables(ui: Ui) {
-    let warn = |flag: &str, advice: &str| {
-        let name =
-            format!("TRIVY_{}", flag.trim_start_matches('-').replace('-', "_").to_uppercase());
-        if environment::get(&name).is_some() {
-            ui.warn(&format!("{name} is ignored; {advice}"));
-        }
-    };
-    for flag in GATE_FLAGS {
-        warn(flag, &format!("use {flag}"));
+/// Returns what to use instead of a variable that sets one of Trivy's common flags.
+pub(super) fn replace_variable(name: &str) -> Option<String> {
+    let flag = format!("--{}", name.strip_prefix("TRIVY_")?.replace('_', "-").to_lowercase());
+    if GATE_FLAGS.contains(&flag.as_str()) {
+        return Some(format!("use {flag}"));
     }
-    warn("--config", "pass the settings as flags");
-    for (flags, advice) in REPLACEMENTS {
-        for flag in flags {
-            warn(flag, advice);
-        }
-    }
+
+    let (_, advice) = REPLACEMENTS.iter().find(|(flags, _)| flags.contains(&flag.as_str()))?;
+    Some((*advice).to_owned())
 }
 
 /// Returns advice for an unknown flag that Trivy has.

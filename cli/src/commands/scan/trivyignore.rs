@@ -21,6 +21,13 @@ pub(super) fn to_native(content: &str) -> String {
     content.lines().map(convert).collect::<Vec<_>>().join("\n")
 }
 
+/// Returns true if Trivy would read an expiry that kedge's format treats as part of the reason.
+pub(super) fn has_expiry_in_comment(content: &str) -> bool {
+    let entries = content.lines().filter_map(|line| line.split_once('#'));
+    let mut reasons = entries.filter(|(entry, _)| !entry.trim().is_empty());
+    reasons.any(|(_, reason)| reason.split_whitespace().any(|word| word.starts_with("exp:")))
+}
+
 pub(super) fn parse(document: &Yaml<'_>, now: Timestamp) -> Result<Configuration, String> {
     Configuration::read(document, LIST, |number, item| rule(number, item, now))
 }

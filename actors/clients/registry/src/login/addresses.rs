@@ -1,10 +1,9 @@
 //! The URLs of the cloud providers' services.
 
-use super::AzureAppEndpoint;
 use super::ecr::AwsLocation;
+use super::{AzureAppEndpoint, IdentityEnvironment};
 use crate::error::Error;
 use serde::{Deserialize, Serialize};
-use std::path::PathBuf;
 use url::Url;
 
 /// URL overrides for the services that issue credentials. An empty value means the provider's
@@ -33,32 +32,6 @@ pub struct Addresses {
     /// tests contact only the services that they configure.
     #[serde(skip)]
     pub public: bool,
-}
-
-/// The environment variables that describe the machine's identity. Token files are read on each use
-/// because their content rotates.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct IdentityEnvironment {
-    /// `AWS_REGION`, for registries whose host name has no region.
-    pub aws_region: String,
-    /// `AWS_ROLE_ARN`.
-    pub aws_role: String,
-    /// `AWS_WEB_IDENTITY_TOKEN_FILE`.
-    pub aws_identity_file: PathBuf,
-    /// `AWS_CONTAINER_CREDENTIALS_RELATIVE_URI`.
-    pub aws_container_path: String,
-    /// `AWS_CONTAINER_CREDENTIALS_FULL_URI`.
-    pub aws_container_url: String,
-    /// `AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE`.
-    pub aws_container_file: PathBuf,
-    /// `AZURE_AUTHORITY_HOST`, the login service of a sovereign cloud.
-    pub azure_authority: String,
-    /// `AZURE_TENANT_ID`.
-    pub azure_tenant: String,
-    /// `AZURE_CLIENT_ID`.
-    pub azure_client: String,
-    /// `AZURE_FEDERATED_TOKEN_FILE`.
-    pub azure_identity_file: PathBuf,
 }
 
 impl Addresses {
@@ -135,7 +108,7 @@ impl Addresses {
             let full = Url::parse(&environment.aws_container_url).map_err(|_| {
                 Error::Setup("AWS_CONTAINER_CREDENTIALS_FULL_URI is not a valid URL".into())
             })?;
-            return Ok(at(given, full.path()));
+            return Ok(if self.aws_containers.is_empty() { full } else { at(given, full.path()) });
         }
         let base = self.choose(name, &self.aws_containers, "http://169.254.170.2")?;
         let (path, query) = environment
@@ -193,6 +166,16 @@ mod tests {
             assert_eq!(login("https://own.example", authority).unwrap(), "https://own.example/");
         }
         assert!(login("", "http://login.example").is_err());
+    }
+
+    #[test]
+    fn the_full_container_url_is_used_as_given() {
+        let url = "http://127.0.0.1:1/v1/credentials?id=7";
+        let addresses = Addresses { public: true, ..Addresses::default() };
+        let environment =
+            IdentityEnvironment { aws_container_url: url.into(), ..IdentityEnvironment::default() };
+
+        assert_eq!(addresses.containers(&environment).unwrap().as_str(), url);
     }
 
     #[test]

@@ -124,7 +124,12 @@ pub(super) async fn machine_role_keys(
     needs: &str,
 ) -> Result<Keys, Error> {
     let environment = &context.options.environment;
-    if !environment.aws_role.is_empty() && !environment.aws_identity_file.as_os_str().is_empty() {
+    if !environment.aws_identity_file.as_os_str().is_empty() {
+        if environment.aws_role.is_empty() {
+            let what = "AWS_WEB_IDENTITY_TOKEN_FILE is set, so AWS_ROLE_ARN must be set too";
+            return Err(Error::Setup(what.into()));
+        }
+
         let identity = token_file(&environment.aws_identity_file).await?;
         let fields = [
             ("Action", "AssumeRoleWithWebIdentity"),
@@ -153,6 +158,10 @@ pub(super) async fn machine_role_keys(
             .send_request(ProviderRequest::get(&url, &headers), context.deadline)
             .await?;
         return given(&answer);
+    }
+    if environment.is_aws_metadata_disabled {
+        let what = "the instance's role is not used, because AWS_EC2_METADATA_DISABLED is true";
+        return Err(Error::Setup(what.into()));
     }
     instance_role_keys(context, needs).await
 }

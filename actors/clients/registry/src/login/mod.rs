@@ -9,11 +9,13 @@ mod addresses;
 mod aws;
 mod azure_app;
 mod ecr;
+mod environment;
 mod gcr;
 mod web;
 
-pub use addresses::{Addresses, IdentityEnvironment};
+pub use addresses::Addresses;
 pub use azure_app::AzureAppEndpoint;
+pub use environment::IdentityEnvironment;
 
 use crate::client::Client;
 use crate::endpoint::{Credential, Password};

@@ -15,6 +15,7 @@ use kedge_artifact::image::{FileKind, Platform};
 use kedge_artifact::problem::Problem;
 use kedge_artifact::sbom::TargetKind;
 use kedge_catalogers::java::pom::LocalRepository;
+use kedge_catalogers::{SelectedReader, Selection};
 use kedge_layers::collect::Collector;
 use kedge_layers::decode::Encoding;
 use kedge_layers::entries::NewEntry;
@@ -92,6 +93,9 @@ impl ImageSource for DirectorySource {
         async { Ok(LayerInput::Walk(Box::new(walk))) }.boxed()
     }
 }
+
+/// Source: `docs/spec.md` in Git LFS.
+const LFS_POINTER_START: &[u8] = b"version https://git-lfs.github.com/spec/v1\n";
 
 struct Walker<'a> {
     root: &'a Path,
@@ -221,12 +225,27 @@ impl Walker<'_> {
         let fail = |source: LayerError| TargetError::layer(0, &path.display().to_string(), source);
         if wanted.map_err(fail)? {
             match self.body(path, found) {
+                Ok(()) if self.is_lfs_pointer(path, found) => {
+                    self.collector
+                        .abandon_body("the file is a Git LFS pointer; run 'git lfs pull'");
+                }
                 Ok(()) => self.collector.end_body(),
                 Err(_) if self.cancel.is_set() => return Err(TargetError::Cancelled),
                 Err(error) => self.collector.abandon_body(&error.to_string()),
             }
         }
         Ok(())
+    }
+
+    /// Returns true if the file that was just read only stands for a file that lists or contains packages.
+    fn is_lfs_pointer(&self, path: &Path, found: &Metadata) -> bool {
+        let content = usize::try_from(found.len()).ok().and_then(|size| self.buffer.get(..size));
+        if !content.is_some_and(|content| content.starts_with(LFS_POINTER_START)) {
+            return false;
+        }
+
+        let reader = Selection::directory().select(&self.relative(path), 0o644, found.len());
+        reader.is_some_and(|reader| !matches!(reader, SelectedReader::Binary))
     }
 
     fn body(&mut self, path: &Path, found: &Metadata) -> io::Result<()> {

@@ -140,10 +140,11 @@ fn inspect(name: &str, address: &EngineAddress) -> Result<bool, TargetError> {
         }
         EngineAddress::Remote(_) => command::has_image(engine, address, name)
             .map_err(|error| unavailable(engine, format!("{address}: {error}"))),
-        // `docker` may be a wrapper for Podman, which needs no socket. Docker's own client fails.
-        EngineAddress::Unconfigured(_) => {
-            Ok(command::has_image(engine, address, name).unwrap_or(false))
-        }
+        // `docker` may be a wrapper for Podman, which needs no socket.
+        EngineAddress::Unconfigured(_) => match command::has_image(engine, address, name) {
+            Err(error) if error.is_without_docker() => Ok(false),
+            result => result.map_err(|error| unavailable(engine, format!("{address}: {error}"))),
+        },
     }
 }
 

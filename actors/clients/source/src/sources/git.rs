@@ -54,6 +54,8 @@ impl GitLocation {
 struct Checkout {
     inner: DirectorySource,
     commit: String,
+    /// The paths of the submodules that were not fetched.
+    unread_submodules: Vec<String>,
     _directory: TempDir,
 }
 
@@ -66,6 +68,11 @@ impl ImageSource for Checkout {
             let mut image = self.inner.image(platform).await?;
             let what = format!("commit {}", self.commit);
             image.notes.push(Problem::info("git_commit", String::new(), what));
+
+            let what =
+                "a Git submodule is not fetched; scan a checkout with its submodules instead";
+            let gap = |path| Problem::degraded("directory_skipped", format!("/{path}"), what);
+            image.notes.extend(self.unread_submodules.iter().map(gap));
             Ok(image)
         }
         .boxed()
@@ -112,8 +119,18 @@ fn check_out(
     let local = place.has_submodules.then(|| Path::new(&place.repository));
     let commit = git.check_out(&source, revision, local)?;
 
+    // A baseline that lacks a submodule only makes more findings new.
+    let unread = if place.has_submodules { Vec::new() } else { git.submodules() };
+    let unread_submodules = unread.into_iter().map(|submodule| submodule.path).collect();
+    git.remove_metadata()?;
+
     let part = part_of(&tree, &place.path).map_err(|error| failed(place, error.to_string()))?;
-    Ok(Checkout { inner: DirectorySource::new(part), commit, _directory: folder })
+    Ok(Checkout {
+        inner: DirectorySource::new(part),
+        commit,
+        unread_submodules,
+        _directory: folder,
+    })
 }
 
 /// Returns `path` in a checkout, or an empty directory if it is missing or links to another place.
@@ -153,6 +170,11 @@ fn source(place: &GitLocation) -> Result<String, TargetError> {
     Err(failed(place, "expected a directory or an https, ssh or file URL"))
 }
 
+struct Submodule {
+    path: String,
+    commit: String,
+}
+
 struct Git<'a> {
     place: &'a GitLocation,
     environment: &'a [(String, String)],
@@ -171,6 +193,10 @@ impl Git<'_> {
         self.run(&["init", "--quiet", "--template="])?;
         let mut fetch =
             vec!["fetch", "--quiet", "--depth=1", "--no-tags", "--no-recurse-submodules"];
+        if source.starts_with("file://") {
+            // The serving process does not inherit `-c`, and in CI another user often owns the checkout.
+            fetch.push("--upload-pack=git -c 'safe.directory=*' upload-pack");
+        }
         fetch.extend(["--", source, revision]);
         self.run(&fetch)?;
         self.run(&["checkout", "--quiet", "--detach", "FETCH_HEAD"])?;
@@ -179,35 +205,42 @@ impl Git<'_> {
             self.add_submodules(local)?;
         }
 
-        let commit = self.run(&["rev-parse", "HEAD"])?;
+        self.run(&["rev-parse", "HEAD"])
+    }
+
+    fn remove_metadata(&self) -> Result<(), TargetError> {
         let removed = fs::remove_dir_all(self.tree.join(".git"));
-        removed.map(|()| commit).map_err(|error| failed(self.place, error.to_string()))
+        removed.map_err(|error| failed(self.place, error.to_string()))
+    }
+
+    fn submodules(&self) -> Vec<Submodule> {
+        let list = ["config", "--blob", "HEAD:.gitmodules", "--get-regexp", r"\.path$"];
+        let lines = self.run(&list).unwrap_or_default();
+        let paths = lines.lines().filter_map(|line| Some(line.split_once(".path ")?.1));
+
+        // Only the tree proves that the path is a submodule, and so inside the checkout.
+        let find = |path: &str| {
+            let entry =
+                self.run(&["--literal-pathspecs", "ls-tree", "-z", "HEAD", "--", path]).ok()?;
+            let (commit, name) = entry.strip_prefix("160000 commit ")?.split_once('\t')?;
+
+            let submodule = Submodule { path: path.to_owned(), commit: commit.to_owned() };
+            (name.strip_suffix('\0') == Some(path)).then_some(submodule)
+        };
+        paths.filter_map(find).collect()
     }
 
     fn add_submodules(&self, local: &Path) -> Result<(), TargetError> {
-        let list = ["config", "--blob", "HEAD:.gitmodules", "--get-regexp", r"\.path$"];
-        let lines = self.run(&list).unwrap_or_default();
-
-        for (_, path) in lines.lines().filter_map(|line| line.split_once(".path ")) {
-            // Only the tree proves that the path is a submodule, and so inside the checkout.
-            let entry = self
-                .run(&["--literal-pathspecs", "ls-tree", "HEAD", "--", path])
-                .unwrap_or_default();
-            let Some((commit, name)) =
-                entry.strip_prefix("160000 commit ").and_then(|it| it.split_once('\t'))
-            else {
+        for Submodule { path, commit } in self.submodules() {
+            let repository = local.join(&path);
+            if !repository.join(".git").exists() {
                 continue;
-            };
-
-            let repository = local.join(path);
-            if name == path && repository.join(".git").exists() {
-                let source = source(&GitLocation::new(&repository.to_string_lossy(), None))?;
-                Git { tree: &self.tree.join(path), ..*self }.check_out(
-                    &source,
-                    commit,
-                    Some(&repository),
-                )?;
             }
+
+            let source = source(&GitLocation::new(&repository.to_string_lossy(), None))?;
+            let git = Git { tree: &self.tree.join(&path), ..*self };
+            git.check_out(&source, &commit, Some(&repository))?;
+            git.remove_metadata()?;
         }
         Ok(())
     }

@@ -28,6 +28,14 @@ impl MavenRepository {
         root.is_dir().then_some(Self { root })
     }
 
+    /// Finds the repository that `-Dmaven.repo.local` names in Maven's options.
+    #[must_use]
+    pub fn of_options(options: &str) -> Option<Self> {
+        let mut words = options.split_whitespace().rev();
+        let path = words.find_map(|word| word.strip_prefix("-Dmaven.repo.local="))?;
+        Some(Self { root: path.trim_matches(['"', '\'']).into() })
+    }
+
     /// Returns the full path, unless it would be outside the repository. The check is needed
     /// because paths come from coordinates in scanned files.
     fn inside(&self, path: &str) -> Option<PathBuf> {
@@ -59,6 +67,14 @@ fn read(path: &Path) -> Option<Vec<u8>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_last_option_names_the_repository() {
+        let options = "-Dmaven.repo.local=/a -Xmx1g -Dmaven.repo.local=\"/builds/.m2\"";
+
+        assert_eq!(MavenRepository::of_options(options).unwrap().root, Path::new("/builds/.m2"));
+        assert!(MavenRepository::of_options("-Xmx1g").is_none());
+    }
 
     #[test]
     fn the_repository_follows_settings_and_confines_paths() {

@@ -14,6 +14,13 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
 /// How Docker, Podman and containerd report a missing image, in lowercase. No exit code distinguishes it.
 const NO_SUCH_IMAGE: [&str; 3] = ["no such image", "image not known", "\": not found"];
 
+/// How Docker's own client reports that no daemon runs, in lowercase.
+const NO_DAEMON: [&str; 3] = [
+    "cannot connect to the docker daemon",
+    "failed to connect to the docker api",
+    "error during connect",
+];
+
 #[derive(Debug, thiserror::Error)]
 pub(super) enum CommandError {
     #[error("the engine's command-line client is not installed")]
@@ -26,6 +33,14 @@ pub(super) enum CommandError {
     Failed(String),
     #[error(transparent)]
     Io(#[from] io::Error),
+}
+
+impl CommandError {
+    /// Returns true if Docker is not installed or not running, so that no local image can exist.
+    pub(super) fn is_without_docker(&self) -> bool {
+        let message = self.to_string().to_lowercase();
+        matches!(self, Self::NotInstalled) || NO_DAEMON.iter().any(|text| message.contains(text))
+    }
 }
 
 /// The standard output of a client. Reading it fails at the end if the client has failed.
@@ -158,5 +173,21 @@ impl Drop for CommandOutput {
     fn drop(&mut self) {
         let _ = self.child.kill();
         let _ = self.child.wait();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_failing_wrapper_for_podman_is_not_a_machine_without_docker() {
+        let is_without_docker =
+            |text: &str| CommandError::Failed(text.to_owned()).is_without_docker();
+
+        assert!(is_without_docker(
+            "Cannot connect to the Docker daemon at unix:///var/run/docker.sock."
+        ));
+        assert!(!is_without_docker("Cannot connect to Podman. Please verify your connection"));
     }
 }

@@ -108,8 +108,12 @@ impl EngineSettings {
         let document = read_json(&path)
             .map_err(|error| unavailable(Engine::Docker, format!("{}: {error}", path.display())))?;
 
-        let text = document.pointer(pointer).and_then(Value::as_str);
-        Ok(text.filter(|text| !text.is_empty()).map(str::to_owned))
+        let Some(value) = document.pointer(pointer).filter(|value| !value.is_null()) else {
+            return Ok(None);
+        };
+        let invalid = || format!("{}: {pointer} must be a string", path.display());
+        let text = value.as_str().ok_or_else(|| unavailable(Engine::Docker, invalid()))?;
+        Ok((!text.is_empty()).then(|| text.to_owned()))
     }
 }
 
