@@ -36,7 +36,7 @@ declare -A required=(
   [lints]=''
   [deny]='cargo-deny'
   [docs]=''
-  [packages]='dpkg rpm skopeo openssl jq unshare python3-venv objcopy docker-registry curl'
+  [packages]='dpkg rpm skopeo openssl jq unshare python3-venv objcopy docker-registry curl musl-gcc busybox tini'
 )
 # Without these tools, a step runs but omits some of its checks.
 declare -A optional=([documents]='go rpmbuild trivy' [browser]=npm [lints]=shellcheck)

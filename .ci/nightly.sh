@@ -48,6 +48,9 @@ for_each_part() { # FUNCTION
   local recipes="namespaces docker docker-credential-ecr-login docker-credential-pass pass htpasswd ip openssl"
   recipes+=" python3-venv /usr/lib/squid/security_file_certgen $registry"
   local podman='podman runc /usr/lib/podman/netavark /usr/lib/podman/aardvark-dns iptables ip'
+  local pods="namespaces $kubernetes $podman kube-controller-manager traefik socat tini moto_server $registry"
+  local packaging='python3 objcopy openssl x86_64-unknown-linux-musl musl-gcc busybox tini'
+  local arm64='aarch64-unknown-linux-musl aarch64-linux-gnu-gcc aarch64-linux-musl-gcc qemu-aarch64-static'
 
   # The builds of check.sh.
   $part dependencies '' cargo-deny check_dependencies
@@ -61,16 +64,16 @@ for_each_part() { # FUNCTION
   $part cloud-sign-on '' 'node curl' debug .ci/sign-on/cloud.sh
 
   # One dist build.
-  $part packages '' 'python3 objcopy openssl' build_packages
+  $part packages '' "$packaging" build_packages
   $part package-checks packages "namespaces $(.ci/check.sh --tools packages)" dist .ci/check.sh --strict packages
   $part install packages "namespaces debootstrap rpmbuild systemd-nspawn pgrep openssl $registry" \
     dist .ci/packages/roots.sh "$dir/packages"
   $part manifests packages "$kubernetes docker-compose actionlint check-jsonschema" \
     .ci/packages/manifests.sh "$dir/packages"
-  $part cluster packages "namespaces $kubernetes kube-controller-manager traefik socat ip moto_server $registry" \
-    .ci/packages/cluster/guides.py "$dir/packages"
-  $part operations packages "namespaces $kubernetes kube-controller-manager traefik socat ip moto_server $registry" \
-    .ci/packages/cluster/operations.py "$dir/packages"
+  $part cluster packages "$pods" .ci/packages/cluster/guides.py "$dir/packages"
+  $part operations packages "$pods" .ci/packages/cluster/operations.py "$dir/packages"
+  $part chart-upgrade packages "$pods" upgrade_chart
+  $part runners packages "namespaces $podman $registry busybox dnsmasq pgrep openssl" dist .ci/packages/runners.sh "$dir/packages"
   $part containers packages "namespaces $podman docker-compose openssl" .ci/packages/containers.sh "$dir/packages"
   $part upgrade packages '' dist upgrade_from_releases
   $part backups packages 'curl python3-venv' dist .ci/backups.sh
@@ -110,7 +113,8 @@ for_each_part() { # FUNCTION
   $part fuzz '' 'cargo-fuzz c++' fuzz/run.sh "${FUZZ_S:-60}"
   $part clients '' "$mingw python3" build_clients
   $part windows clients "wine $mingw $registry python3" debug test_windows_client
-  $part reproducible packages 'python3 objcopy openssl' rebuild_packages
+  $part arm64 packages "namespaces $podman $arm64 $registry busybox dnsmasq pgrep openssl python3" test_arm64_client
+  $part reproducible packages "$packaging" rebuild_packages
 }
 
 # Unlike check.sh, this part requires the advisory database.
@@ -194,6 +198,13 @@ test_windows_client() {
   KEDGECTL_EXE=$scratch/windows/kedgectl.exe .ci/windows.sh
 }
 
+test_arm64_client() {
+  node/package/clients.py --out "$scratch" linux-aarch64
+  python3 -m zipfile --extract "$scratch"/kedgectl-*-linux-aarch64.zip "$scratch/arm64"
+  chmod +x "$scratch/arm64/kedgectl"
+  KEDGECTL_ARM64=$scratch/arm64/kedgectl dist .ci/packages/runners.sh "$dir/packages"
+}
+
 # A debug build is fast enough for the load of the upgrade test. All releases share one target directory, so the
 # sources get the current time (--touch): cargo would otherwise reuse the crates of another release.
 build_release() { # COMMIT BINARY
@@ -217,6 +228,15 @@ upgrade_from_releases() {
     [ -x "${binaries[-1]}" ] || build_release "$commit" "${binaries[-1]}"
   done
   benchmarks/upgrade.sh "${binaries[@]}"
+}
+
+upgrade_chart() {
+  local commit binary
+  commit=$(grep -vE '^(#|$)' .ci/released.txt | tail -n 1)
+  binary=$cache/releases/$commit/kedge
+
+  [ -x "$binary" ] || build_release "$commit" "$binary"
+  RELEASED_COMMIT=$commit RELEASED_KEDGE=$binary .ci/packages/cluster/upgrade.py "$dir/packages"
 }
 
 list_part() { echo "$1|$2|$3"; }

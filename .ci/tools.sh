@@ -8,9 +8,12 @@ PATH=$PATH:/usr/sbin
 
 # The source of each prerequisite: an installer and its packages, or "manual" and an instruction.
 declare -A tool_sources=(
+  [aarch64-linux-gnu-gcc]='apt gcc-aarch64-linux-gnu'
+  [busybox]='apt busybox-static'
   [c++]='apt g++'
   [cc]='apt build-essential'
   [chromedriver]='apt chromium-driver'
+  [dnsmasq]='apt dnsmasq-base'
   [docker-credential-ecr-login]='apt amazon-ecr-credential-helper'
   [docker-credential-pass]='apt golang-docker-credential-helpers'
   [go]='apt golang-go'
@@ -19,11 +22,13 @@ declare -A tool_sources=(
   [ip]='apt iproute2'
   [java]='apt default-jre-headless'
   [ldapadd]='apt ldap-utils'
+  [musl-gcc]='apt musl-tools'
   [mvn]='apt maven'
   [nginx]='apt nginx-light'
   [node]='apt nodejs'
   [objcopy]='apt binutils'
   [pgrep]='apt procps'
+  [qemu-aarch64-static]='apt qemu-user-static'
   [rpmbuild]='apt rpm'
   [samba]='apt samba-ad-dc samba-ad-provision'
   [systemd-nspawn]='apt systemd-container'
@@ -52,8 +57,11 @@ declare -A tool_sources=(
   [check-jsonschema]='pip check-jsonschema==0.* PyYAML==6.*'
   [moto_server]='pip moto[server]==5.*'
   [cargo-fuzz]='cargo cargo-fuzz@0.13.2'
+  [aarch64-unknown-linux-musl]='rustup aarch64-unknown-linux-musl'
   [x86_64-pc-windows-gnu]='rustup x86_64-pc-windows-gnu'
+  [x86_64-unknown-linux-musl]='rustup x86_64-unknown-linux-musl'
 
+  [aarch64-linux-musl-gcc]='manual run: dpkg --add-architecture arm64; apt-get update; apt-get install musl-dev:arm64'
   [docker]='manual install the Docker client (no daemon is needed)'
   [namespaces]='manual run as root on a machine that allows mount, network and PID namespaces'
   [root]='manual run as root'
@@ -70,7 +78,7 @@ have_tool() { # NAME
     python3-venv) python3 -c 'import ensurepip, venv' ;;
     python3-pip) python3 -m pip --version ;;
     initdb) command -v initdb || compgen -G '/usr/lib/postgresql/*/bin/initdb' ;;
-    x86_64-pc-windows-gnu) test -d "$(rustc --print target-libdir --target "$1")" ;;
+    x86_64-pc-windows-gnu | *-unknown-linux-musl) test -d "$(rustc --print target-libdir --target "$1")" ;;
     root) test "$(id -u)" -eq 0 ;;
     namespaces) unshare --mount --net --pid --fork true ;;
     *) command -v "$1" ;;

@@ -16,14 +16,14 @@ steps:
       archive=$AGENT_TEMPDIRECTORY/kedge.tar.gz
       if [ -n "${KEDGE_ARCHIVE:-}" ]; then
         curl --fail --silent --show-error --location "$KEDGE_ARCHIVE" --output "$archive"
-        if [ -n "${KEDGE_SHA256:-}" ]; then echo "$KEDGE_SHA256  $archive" | sha256sum --check; fi
-        tar -xzf "$archive" -C "$AGENT_TEMPDIRECTORY/kedge" --strip-components=2 --wildcards '*/bin/kedgectl'
+        if [ -n "${KEDGE_SHA256:-}" ]; then echo "$KEDGE_SHA256  $archive" | sha256sum -c; fi
+        tar -xzf "$archive" -C "$AGENT_TEMPDIRECTORY/kedge" --strip-components=2 "$(tar -tzf "$archive" | grep '^[^/]*/bin/kedgectl$')"
       else
         : "${KEDGE_URL:?set the parameter url or archive}"
         case $(uname -m) in aarch64 | arm64) architecture=arm64 ;; *) architecture=amd64 ;; esac
         curl --fail --silent --show-error "${KEDGE_URL%/}/v2/system/anchorectl?operating_system=linux&architecture=$architecture" --output "$archive"
         tar -xzf "$archive" -C "$AGENT_TEMPDIRECTORY/kedge"
-        if [ -n "${KEDGE_SHA256:-}" ]; then echo "$KEDGE_SHA256  $AGENT_TEMPDIRECTORY/kedge/kedgectl" | sha256sum --check; fi
+        if [ -n "${KEDGE_SHA256:-}" ]; then echo "$KEDGE_SHA256  $AGENT_TEMPDIRECTORY/kedge/kedgectl" | sha256sum -c; fi
       fi
       export PATH="$AGENT_TEMPDIRECTORY/kedge:$PATH"
       if [ -n "${INPUT_FEEDS:-}" ]; then

@@ -5,13 +5,15 @@
 #   kedge:
 #     variables: {KEDGE_URL: URL_OF_YOUR_NODE}
 #
-# kedgectl comes from the node. Without a node, set KEDGE_ARCHIVE to the URL of a release archive.
+# kedgectl comes from the node. Without a node, set KEDGE_ARCHIVE to the URL of a release archive. Or set
+# KEDGE_CI_IMAGE to the kedgectl image in your registry, which needs no download.
 # With KEDGE_BASELINE, the job fails only on new findings: see docs/guides/ci.md.
 # KEDGE_FEEDS_COPY names your published copy of the feeds. KEDGE_ENABLE_FEEDS=wolfi,chainguard enables those feeds.
 kedge:
   stage: test
-  image: buildpack-deps:bookworm-curl
+  image: $KEDGE_CI_IMAGE
   variables:
+    KEDGE_CI_IMAGE: buildpack-deps:bookworm-curl
     KEDGE_IMAGE: registry:$CI_REGISTRY_IMAGE:$CI_COMMIT_SHA
     KEDGE_FAIL_ON: high
     KEDGE_DB_DIR: $CI_PROJECT_DIR/.kedge/db
@@ -24,18 +26,19 @@ kedge:
     paths: [.kedge/db, .kedge/layers]
     when: always # also when the gate fails
   before_script:
-    - test -n "$KEDGE_ARCHIVE$KEDGE_URL" || { echo "set KEDGE_URL to the URL of your node, or KEDGE_ARCHIVE to that of a release archive" >&2; exit 64; }
+    - test -z "$CS_IMAGE" || echo "CS_IMAGE is ignored; set KEDGE_IMAGE" >&2
     - mkdir -p .kedge
     - |
       if [ -n "$KEDGE_ARCHIVE" ]; then
         curl --fail --silent --show-error --location "$KEDGE_ARCHIVE" --output kedge.tar.gz
-        if [ -n "$KEDGE_SHA256" ]; then echo "$KEDGE_SHA256  kedge.tar.gz" | sha256sum --check; fi
-        tar -xzf kedge.tar.gz -C .kedge --strip-components=2 --wildcards '*/bin/kedgectl'
-      else
+        if [ -n "$KEDGE_SHA256" ]; then echo "$KEDGE_SHA256  kedge.tar.gz" | sha256sum -c; fi
+        tar -xzf kedge.tar.gz -C .kedge --strip-components=2 "$(tar -tzf kedge.tar.gz | grep '^[^/]*/bin/kedgectl$')"
+      elif [ -n "$KEDGE_SHA256" ] || ! command -v kedgectl >/dev/null; then
+        test -n "$KEDGE_URL" || { echo "set KEDGE_URL to the URL of your node, KEDGE_ARCHIVE or KEDGE_CI_IMAGE" >&2; exit 64; }
         case $(uname -m) in aarch64 | arm64) architecture=arm64 ;; *) architecture=amd64 ;; esac
         curl --fail --silent --show-error "${KEDGE_URL%/}/v2/system/anchorectl?operating_system=linux&architecture=$architecture" --output kedge.tar.gz
         tar -xzf kedge.tar.gz -C .kedge
-        if [ -n "$KEDGE_SHA256" ]; then echo "$KEDGE_SHA256  .kedge/kedgectl" | sha256sum --check; fi
+        if [ -n "$KEDGE_SHA256" ]; then echo "$KEDGE_SHA256  .kedge/kedgectl" | sha256sum -c; fi
       fi
     - export PATH="$PWD/.kedge:$PATH"
   script:

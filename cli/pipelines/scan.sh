@@ -40,13 +40,13 @@ if ! command -v kedgectl >/dev/null && [ -n "${INPUT_URL:-}" ] && [ -z "${INPUT_
   curl --fail --silent --show-error --output "$folder/kedge.tar.gz" \
     "${INPUT_URL%/}/v2/system/anchorectl?operating_system=linux&architecture=$architecture"
   tar -xzf "$folder/kedge.tar.gz" -C "$folder"
-  if [ -n "${INPUT_SHA256:-}" ]; then echo "$INPUT_SHA256  $folder/kedgectl" | sha256sum --check --quiet; fi
+  if [ -n "${INPUT_SHA256:-}" ]; then echo "$INPUT_SHA256  $folder/kedgectl" | sha256sum -c; fi
   PATH=$folder:$PATH
 elif ! command -v kedgectl >/dev/null; then
   [ -n "${INPUT_ARCHIVE:-}" ] || fail "kedgectl is not installed; set url to the URL of your node, or archive to that of a release archive"
   curl --fail --silent --show-error --location "$INPUT_ARCHIVE" --output "$folder/kedge.tar.gz"
-  if [ -n "${INPUT_SHA256:-}" ]; then echo "$INPUT_SHA256  $folder/kedge.tar.gz" | sha256sum --check --quiet; fi
-  tar -xzf "$folder/kedge.tar.gz" -C "$folder" --strip-components=2 --wildcards '*/bin/kedgectl'
+  if [ -n "${INPUT_SHA256:-}" ]; then echo "$INPUT_SHA256  $folder/kedge.tar.gz" | sha256sum -c; fi
+  tar -xzf "$folder/kedge.tar.gz" -C "$folder" --strip-components=2 "$(tar -tzf "$folder/kedge.tar.gz" | grep '^[^/]*/bin/kedgectl$')"
   PATH=$folder:$PATH
 fi
 

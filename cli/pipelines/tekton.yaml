@@ -6,7 +6,7 @@ metadata:
 spec:
   params:
     - {name: image, type: string}
-    - {name: kedge-image, type: string, description: "The kedge image in your registry, with its tag"}
+    - {name: kedge-image, type: string, description: "The kedgectl or kedge image in your registry, with its tag"}
     - {name: url, type: string, default: "http://kedge.kedge:8228"}
     - {name: secret, type: string, default: kedge-ci, description: "Secret with the key api-key, of 'kedgectl integration add ci'"}
   stepTemplate:

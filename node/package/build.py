@@ -4,6 +4,7 @@
   kedge-V-linux-ARCH.tar.gz     programs with ./install, for any distribution
   kedge_V_ARCH.deb, kedge-V-1.ARCH.rpm
   kedge-V-image-ARCH.tar        OCI image; podman, docker and skopeo read it
+  kedgectl-V-image-ARCH.tar     OCI image for CI jobs, with a shell and Git
   kedge-V-chart.tgz             Helm chart; kedge-V-kubernetes.yaml the same with its default values
   kedge-V-compose.yaml
   *.cdx.json                    SBOMs of the packages and of the image
@@ -12,7 +13,8 @@
 
 The same commit, toolchain and machine image give the same bytes. Nothing is fetched but crates.
 
-needs: python3, cargo, a C compiler with binutils; openssl for --key. No docker, dpkg or rpm.
+needs: python3, cargo with the musl target of this machine, a C compiler with binutils, musl-tools, and the packages
+       that ci_tools.py names; openssl for --key. No docker or rpm.
 """
 
 import argparse
@@ -20,13 +22,14 @@ import hashlib
 import json
 import os
 import re
-import subprocess
 import tempfile
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+import ci_tools
 import formats
 import programs
+import system_files
 from formats import Entry
 
 HERE = Path(__file__).resolve().parent
@@ -98,10 +101,14 @@ class Release:
         self.time = int(os.environ.get("SOURCE_DATE_EPOCH") or git("log", "-1", "--format=%ct"))
         crates = programs.Crates.read(ROOT, self.target)
         self.version = crates.packages[next(name for name in crates.packages if name.startswith("kedge "))]["version"]
-        folder = options.programs or programs.build(ROOT, options.target)
-        self.programs = [programs.Program.read(folder, name, crates) for name in programs.NAMES]
+        targets = {"kedge": self.target, "kedgectl": programs.client_target(self.target)}
+        self.programs = [
+            programs.Program.read(options.programs or programs.build(ROOT, name, target), name, crates)
+            for name, target in targets.items()
+        ]
         self.machine, self.debian = programs.MACHINES[self.programs[0].machine]
         self.licences = crates.licences().encode() + b"\n" + (ROOT / "actors/engines/report/fonts/LICENSE").read_bytes()
+        self.licences += b"\n" + programs.musl_licence().encode()
         self.pages = self.man_pages()
         self.made = {}
 
@@ -237,26 +244,44 @@ def rpm_package(release, entries):
     release.write(f"kedge-{release.version}-1.{release.machine}.rpm", package)
 
 
-def base_layer(release):
-    """What the programs need beside themselves: the C library of this machine, with the names and versions of its
-    packages, so that scanners know them. Empty for static programs."""
-    entries = {}
+def libraries_of(packaged):
+    """Returns the libraries of this machine that the programs need."""
     with tempfile.TemporaryDirectory() as scratch:
-        for program in release.programs:
-            path = Path(scratch, program.name)
+        paths = [Path(scratch, program.name) for program in packaged]
+        for path, program in zip(paths, packaged):
             path.write_bytes(program.data)
             path.chmod(0o755)
-            found = programs.run("ldd", path, text=True) if program.libraries else ""
-            for library in re.findall(r"(/\S+) \(0x", found):
-                entries[library[1:]] = Entry(library[1:], 0o755, Path(library).read_bytes())
-    for package in sorted({programs.LIBRARIES[Path(path).name] for path in entries}):
-        status = subprocess.run(["dpkg", "-s", package], stdout=subprocess.PIPE, check=False).stdout
-        if status:
-            path = f"var/lib/dpkg/status.d/{package}"
-            entries[path] = Entry(path, data=status)
-    if entries:
-        entries["etc/os-release"] = Entry("etc/os-release", data=Path("/etc/os-release").read_bytes())
-    return list(entries.values())
+        return system_files.libraries(paths)
+
+
+def write_image(release, name, layers, config):
+    labels = {"title": name, "version": release.version, "source": release.url, "licenses": "Apache-2.0"}
+    labels = {f"org.opencontainers.image.{key}": value for key, value in labels.items() if value}
+    config = {"architecture": release.debian, "User": f"{IMAGE_USER}:{IMAGE_USER}", **config, "Labels": labels}
+
+    data, _ = formats.oci(layers, config, [f"localhost/{name}:{release.version}"], labels, release.time)
+    release.write(f"{name}-{release.version}-image-{release.debian}.tar", data)
+
+
+def ci_image(release, _entries):
+    client = release.programs[1]
+    files = [
+        Entry("etc/group", data=f"root:x:0:\nkedge:x:{IMAGE_USER}:\n".encode()),
+        Entry("etc/passwd", data=f"root:x:0:0::/tmp:/bin/sh\nkedge:x:{IMAGE_USER}:{IMAGE_USER}::/tmp:/bin/sh\n".encode()),
+        Entry("tmp", 0o1777),
+        Entry(f"{DOC}/THIRD-PARTY-LICENSES", data=release.licences),
+        Entry("usr/bin/kedgectl", 0o755, client.data),
+        ANCHORECTL,
+    ]
+    config = {
+        # As process 1, a shell would ignore SIGTERM.
+        "Entrypoint": ["/usr/bin/tini", "-s", "-g", "--"],
+        "Cmd": ["sh"],
+        # Any user can write there.
+        "Env": ["PATH=/usr/bin", "HOME=/tmp"],
+        "WorkingDir": "/tmp",
+    }
+    write_image(release, "kedgectl", [("tools", ci_tools.layer(libraries_of([client]))), ("kedgectl", files)], config)
 
 
 def image(release, _entries):
@@ -271,11 +296,9 @@ def image(release, _entries):
         *(Entry(f"usr/bin/{program.name}", 0o755, program.data) for program in release.programs),
         ANCHORECTL,
     ]
-    base = base_layer(release)
-    layers = [("C library", base)] * bool(base) + [("kedge", files)]
+    libraries = libraries_of(release.programs)
+    base = [("C library", system_files.copy(libraries) + system_files.describe(libraries))] if libraries else []
     config = {
-        "architecture": release.debian,
-        "User": f"{IMAGE_USER}:{IMAGE_USER}",
         "Entrypoint": ["/usr/bin/kedge"],
         "Cmd": ["up"],
         "Env": [
@@ -287,11 +310,7 @@ def image(release, _entries):
         "Volumes": {"/var/lib/kedge": {}},
         "WorkingDir": "/var/lib/kedge",
     }
-    labels = {"title": "kedge", "version": release.version, "source": release.url, "licenses": "Apache-2.0"}
-    labels = {f"org.opencontainers.image.{name}": value for name, value in labels.items() if value}
-    names = [f"localhost/kedge:{release.version}"]
-    data, _ = formats.oci(layers, {**config, "Labels": labels}, names, labels, release.time)
-    release.write(f"kedge-{release.version}-image-{release.debian}.tar", data)
+    write_image(release, "kedge", [*base, ("kedge", files)], config)
 
 
 def manifests(release):
@@ -318,9 +337,11 @@ def sboms(release, entries):
             path.write_bytes(entry.data)
             path.chmod(entry.mode)
         name = f"kedge-{release.version}"
+        client_image = f"kedgectl-{release.version}-image"
         targets = {
             name: f"rootfs:{scratch}",
             f"{name}-image": f"oci-archive:{release.out / f'{name}-image-{release.debian}.tar'}",
+            client_image: f"oci-archive:{release.out / f'{client_image}-{release.debian}.tar'}",
         }
         for name, target in targets.items():
             command = ["sbom", "generate", target, "--name", name, "-o", "cyclonedx-json"]
@@ -378,7 +399,8 @@ def main():
     release = Release(options)
     entries = release.installed()
     with ThreadPoolExecutor() as pool:
-        packages = [pool.submit(make, release, entries) for make in (archive, debian_package, rpm_package, image)]
+        makers = (archive, debian_package, rpm_package, image, ci_image)
+        packages = [pool.submit(make, release, entries) for make in makers]
         for package in packages:
             package.result()
     manifests(release)

@@ -264,7 +264,7 @@ def oci(layers, config, names, annotations, time):
         history.append({"created": created, "created_by": made_by})
     config = dict(config)
     # What a Dockerfile would say: policies about users and ports read it here.
-    said = [f"EXPOSE {port}" for port in config["ExposedPorts"]] + [f"USER {config['User']}"]
+    said = [f"EXPOSE {port}" for port in config.get("ExposedPorts", ())] + [f"USER {config['User']}"]
     said += [f"{word.upper()} {json.dumps(config[word])}" for word in ("Entrypoint", "Cmd")]
     history += [{"created": created, "created_by": line, "empty_layer": True} for line in said]
     configuration = {

@@ -31,8 +31,13 @@ def run(*command, **options):
     return done.stdout
 
 
-def build(root, target):
-    """Builds the programs with the profile for packages; answers their folder. Paths of this machine are
+def client_target(target):
+    """kedgectl is linked statically, so that it runs on every Linux."""
+    return target.replace("-linux-gnu", "-linux-musl")
+
+
+def build(root, name, target, profile="dist"):
+    """Builds a program with the profile for packages; answers its folder. Paths of this machine are
     replaced, in Rust and in C, so that the result is the same wherever it is built."""
     folder = Path(os.environ.get("CARGO_TARGET_DIR", root / "target")) / "package"
     home = Path(os.environ.get("CARGO_HOME", Path.home() / ".cargo"))
@@ -52,9 +57,20 @@ def build(root, target):
         "CARGO_ENCODED_RUSTFLAGS": "\x1f".join(flags),
         "CFLAGS": " ".join(f"-ffile-prefix-map={place}={name}" for place, name in reversed(places.items())),
     }
-    command = ["cargo", "build", "--profile", "dist", "--locked", "-p", "kedge", "-p", "kedgectl"]
-    run(*command, *(["--target", target] if target else []), cwd=root, env=environment)
-    return folder / target / "dist" if target else folder / "dist"
+    machine = target.split("-")[0]
+    if target.endswith("-linux-musl") and not rust_target().startswith(machine):
+        environment.setdefault(f"CARGO_TARGET_{target.upper().replace('-', '_')}_LINKER", f"{machine}-linux-gnu-gcc")
+
+    command = ["cargo", "build", "--profile", profile, "--locked", "-p", name, "--target", target]
+    run(*command, cwd=root, env=environment)
+    return folder / target / ("debug" if profile == "dev" else profile)
+
+
+def musl_licence():
+    path = Path("/usr/share/doc/musl/copyright")
+    if not path.is_file():
+        raise SystemExit(f"{path} is missing; install the package musl-tools")
+    return f"musl, the C library of kedgectl\n\n{path.read_text()}"
 
 
 def rust_target():

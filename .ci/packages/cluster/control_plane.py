@@ -19,11 +19,11 @@ SERVICES = ["kedge.kedge.svc", "kedge-agent.kedge.svc", *(f"kedge-{index}.kedge-
 TIMEOUT_S = 300
 
 
-def until(condition: Callable[[], object], what: str) -> None:
+def until(condition: Callable[[], object], what: str, interval_s: float = 1) -> None:
     end = time.monotonic() + TIMEOUT_S
     while not condition():
         assert time.monotonic() < end, f"timed out waiting for {what}"
-        time.sleep(1)
+        time.sleep(interval_s)
 
 
 def hosts_file(hosts: dict[str, str]) -> str:

@@ -3,8 +3,9 @@
 
 usage: guides.py FOLDER  the packages that node/package/build.py creates
 env:   KEEP=FOLDER       an empty directory in which data and logs are kept
-needs: root, for its own network and mount namespaces; helm, kubectl, kube-apiserver, kube-controller-manager, etcd
-       and traefik (conda-forge); docker-registry, skopeo, socat, iproute2, openssl, curl and git; moto[server] (PyPI)
+needs: root, for its own namespaces; helm, kubectl, kube-apiserver, kube-controller-manager, etcd
+       and traefik (conda-forge); podman, runc, tini, docker-registry, skopeo, socat, iproute2, openssl, curl and git;
+       moto[server] (PyPI)
 """
 
 import json
@@ -54,6 +55,15 @@ def check_rendering(cluster: Cluster) -> None:
         objects = "kubectl create --dry-run=client -f - -o 'jsonpath={@}{\"\\n\"}' | sort"
         helm = cluster.run(f"helm template kedge {CHART} {flags} | {objects}")
         assert "StatefulSet" in helm and helm == cluster.run(f"kedgectl install kubernetes {flags} | {objects}"), values
+
+    Path("parent/charts").mkdir(parents=True)
+    dependency = {"name": "kedge", "version": "*", "condition": "kedge.enabled"}
+    parent = {"apiVersion": "v2", "name": "parent", "version": "1.0.0", "dependencies": [dependency]}
+    Path("parent/Chart.yaml").write_text(json.dumps(parent))
+    cluster.run(f"cp {CHART} parent/charts")
+    for is_enabled in (True, False):
+        objects = cluster.run(f"helm template kedge parent --set kedge.enabled={str(is_enabled).lower()}")
+        assert ("StatefulSet" in objects) == is_enabled, objects
     print("ok: Helm rejects invalid values, and renders the same objects as kedgectl")
 
 
@@ -150,7 +160,9 @@ def main(check: Callable[[Cluster, Path], None], usage: str | None) -> None:
         sys.exit(usage)
     if "IN_OWN_NAMESPACES" not in os.environ:
         os.environ["IN_OWN_NAMESPACES"] = "1"
-        os.execvp("unshare", ["unshare", "--net", "--mount", sys.executable, "-u", *sys.argv])
+        # The containers end with the PID namespace.
+        unshare = "unshare --net --mount --pid --fork --kill-child --mount-proc tini --".split()
+        os.execvp("unshare", [*unshare, sys.executable, "-u", *sys.argv])
     packages = Path(sys.argv[1]).resolve()
     with tempfile.TemporaryDirectory() as temporary:
         os.chdir(os.environ.get("KEEP", temporary))

@@ -1,15 +1,16 @@
-"""Runs the pods of the namespace kedge from the release's image, in place of a scheduler and a kubelet.
+"""Runs the pods of the namespace kedge in Podman containers, in place of a scheduler and a kubelet.
 
 Sources: the README of amazon-eks-pod-identity-webhook 0.6 (IRSA), "Managing security context constraints" in the
 OpenShift documentation (assigned IDs), and pkg/volume/volume_linux.go in Kubernetes (fsGroup).
 """
 
 import base64
+import contextlib
 import json
 import os
 import re
 import shlex
-import tarfile
+import signal
 import time
 from collections.abc import Callable
 from pathlib import Path
@@ -23,7 +24,17 @@ AGENTS = [f"10.244.1.{host}" for host in range(9, 13)]
 KUBECTL = """#!/bin/bash
 [ "$1" = exec ] || exec {kubectl} "$@"
 [ "$2" = -i ] && shift
-exec sh "{home}/$2.exec" "${{@:4}}"
+exec podman exec --interactive "$2" "${{@:4}}"
+"""
+# crun refuses machines with both versions of control groups.
+CONTAINERS_CONF = """[containers]
+cgroups = "no-conmon"
+log_driver = "none"
+default_ulimits = ["nofile=16384:16384", "nproc=16384:16384"]
+[engine]
+runtime = "runc"
+cgroup_manager = "cgroupfs"
+events_logger = "file"
 """
 
 
@@ -35,30 +46,55 @@ class PodExited(Exception):
     """Holds the end of the pod's log."""
 
 
+class Container:
+    """A container, and the `podman run` that waits for it."""
+
+    def __init__(self, client: Process, pid_file: Path) -> None:
+        until(lambda: client.poll() is not None or pid_file.exists() and pid_file.read_text(), "a container", 0.1)
+        assert pid_file.exists(), f"Podman failed to start the container of {pid_file.stem}"
+
+        self.client = client
+        self.pid = int(pid_file.read_text())
+
+    def poll(self) -> int | None:
+        return self.client.poll()
+
+    def send(self, number: signal.Signals) -> None:
+        with contextlib.suppress(ProcessLookupError):
+            os.kill(self.pid, number)
+
+    def kill(self) -> None:
+        self.send(signal.SIGKILL)
+        self.client.wait()
+
+
 class Kubelet:
     def __init__(self, cluster: Cluster, archive: Path) -> None:
         self.cluster = cluster
-        self.running: dict[str, Process] = {}
+        self.running: dict[str, Container] = {}
         self.addresses: dict[str, str] = {}
         self.kill_times: dict[str, float] = {}
         # If false, an exit raises PodExited.
         self.restarts_containers = False
         self.held_pods: set[str] = set()
+        # By image tag, a binary that replaces the image's `kedge`.
+        self.binaries: dict[str, Path] = {}
 
         Path("bin").mkdir()
         kubectl = cluster.run("command -v kubectl").strip()
-        Path("bin/kubectl").write_text(KUBECTL.format(kubectl=kubectl, home=Path.cwd()))
+        Path("bin/kubectl").write_text(KUBECTL.format(kubectl=kubectl))
         Path("bin/kubectl").chmod(0o755)
         cluster.env["PATH"] = f"{Path.cwd()}/bin:{cluster.env['PATH']}"
 
-        with tarfile.open(archive) as tar:
-            tar.extractall("oci", filter="data")
-        manifest = json.loads(cluster.run("skopeo inspect --raw oci:oci"))
-        self.image = json.loads(cluster.run("skopeo inspect --config oci:oci"))["config"]
-        for layer in manifest["layers"]:
-            cluster.run(f"mkdir -p image; tar -xf oci/blobs/{layer['digest'].replace(':', '/')} -C image")
-        Path("image/etc/hosts").write_text(hosts_file(HOSTS | PEERS))
-        cluster.run(f"mkdir -p image/proc image/dev; touch image/dev/null; cp -r {REPOSITORY}/.ci/e2e/feeds image")
+        Path("containers.conf").write_text(CONTAINERS_CONF)
+        cluster.env["CONTAINERS_CONF"] = str(Path("containers.conf").resolve())
+        cluster.run("mount -t tmpfs none /var/lib; mount -t tmpfs none /dev/shm")
+        self.image = cluster.run(f"podman load --quiet --input {archive}").split()[-1]
+        cluster.run(f"""podman create --name files --image-volume ignore {self.image}
+            mkdir image; podman export files | tar -x -C image""")
+
+        Path("pod-hosts").write_text(hosts_file(HOSTS | PEERS))
+        cluster.run(f"cp -r {REPOSITORY}/.ci/e2e/feeds .; chmod -R a+rX feeds")
         for index, address in enumerate([*PEERS.values(), *AGENTS]):
             cluster.run(f"""ip netns add {address}
                 ip link add pod{index} up master pods type veth peer name eth0 netns {address}
@@ -79,7 +115,7 @@ class Kubelet:
     def run_until(self, condition: Callable[[], object], what: str) -> None:
         until(lambda: self.sync() >= 0 and condition(), what)
 
-    def process(self, name: str) -> Process:
+    def process(self, name: str) -> Container:
         return self.running[self.cluster.get(f"pod {name}")["metadata"]["uid"]]
 
     def sync(self) -> int:
@@ -120,7 +156,7 @@ class Kubelet:
             self.cluster.run(f"kubectl delete pod {name} --force --wait=false --ignore-not-found")
         elif uid not in self.kill_times:
             self.kill_times[uid] = time.monotonic() + pod["spec"]["terminationGracePeriodSeconds"]
-            process.terminate()
+            process.send(signal.SIGTERM)
         else:
             assert time.monotonic() < self.kill_times[uid], f"{name} outlasted its grace period"
 
@@ -159,8 +195,7 @@ class Kubelet:
 
     def environment(self, pod: Json) -> list[str]:
         container = pod["spec"]["containers"][0]
-        env: dict[str, str] = dict(row.split("=", 1) for row in self.image["Env"])
-        env |= {"KUBERNETES_SERVICE_HOST": API, "KUBERNETES_SERVICE_PORT": "6443", "KEDGE_FEEDS_MIRROR": "/feeds"}
+        env = {"KUBERNETES_SERVICE_HOST": API, "KUBERNETES_SERVICE_PORT": "6443", "KEDGE_FEEDS_MIRROR": "/feeds"}
         for source in container.get("envFrom", []):
             env |= self.secret(source["secretRef"]["name"])
         for row in container["env"]:
@@ -201,28 +236,43 @@ class Kubelet:
             self.cluster.run(f"chgrp -R {group} {folder}; chmod -R g+rwX {folder}; chmod g+s {folder}")
         return folder
 
-    def start(self, pod: Json, address: str) -> Process:
+    def start(self, pod: Json, address: str) -> Container:
         self.add_role(pod["spec"])
         container = pod["spec"]["containers"][0]
-        ids = {"runAsUser": ASSIGNED_ID, "runAsGroup": 0, "fsGroup": ASSIGNED_ID} | pod["spec"]["securityContext"]
-        script = ["mount --bind -o ro image image", "mount -t proc none image/proc"]
-        script.append("mount --bind /dev/null image/dev/null")
-        for mount in container["volumeMounts"]:
-            target, mode = f"image{mount['mountPath']}", "ro" if mount.get("readOnly") else "rw"
-            os.makedirs(target, exist_ok=True)
-            script.append(f"mount --bind -o {mode} {self.volume(pod, mount['name'], ids['fsGroup'])} {target}")
-        command = container.get("command", self.image["Entrypoint"]) + container["args"]
-        user = f"--userspec {ids['runAsUser']}:{ids['runAsGroup']} --groups {ids['fsGroup']}"
-        env = shlex.join(self.environment(pod))
-        enter = f"setpriv --nnp env -i {env} $(command -v chroot) {user} image"
-        script.append(f"exec {enter} {shlex.join(command)}")
-
-        # `ip netns exec` also creates a mount namespace.
         name = pod["metadata"]["name"]
-        process = self.cluster.start(name, ["ip", "netns", "exec", address, "sh", "-ec", "\n".join(script)])
-        namespaces = f"nsenter --target {process.pid} --mount --net --wdns={Path.cwd()}"
-        Path(f"{name}.exec").write_text(f'exec {namespaces} {enter} "$@"\n')
-        return process
+        ids = {"runAsUser": ASSIGNED_ID, "runAsGroup": 0, "fsGroup": ASSIGNED_ID} | pod["spec"]["securityContext"]
+
+        volumes = ["./pod-hosts:/etc/hosts:ro", "./feeds:/feeds:ro"]
+        for mount in container["volumeMounts"]:
+            mode = "ro" if mount.get("readOnly") else "rw"
+            volumes.append(f"./{self.volume(pod, mount['name'], ids['fsGroup'])}:{mount['mountPath']}:{mode}")
+        if binary := self.binaries.get(container["image"].rsplit(":", 1)[-1]):
+            volumes.append(f"{binary}:/usr/bin/kedge:ro")
+
+        pid_file = Path(f"{name}.pid")
+        pid_file.unlink(missing_ok=True)
+        command = f"""podman run --name {name} --replace --pidfile {pid_file.resolve()} --network ns:/run/netns/{address}
+            --no-hosts --dns none --passwd=false --image-volume ignore --read-only-tmpfs=false
+            --user {ids["runAsUser"]}:{ids["runAsGroup"]} --group-add {ids["fsGroup"]}""".split()
+        command += restrictions(container)
+        command += [f"--volume={volume}" for volume in volumes]
+        command += [f"--env={variable}" for variable in self.environment(pod)]
+        if "command" in container:
+            command.append(f"--entrypoint={json.dumps(container['command'])}")
+
+        return Container(self.cluster.start(name, [*command, self.image, *container["args"]]), pid_file)
+
+
+def restrictions(container: Json) -> list[str]:
+    """Podman always applies its default seccomp profile."""
+    context = container["securityContext"]
+    flags = [f"--cap-drop={name}" for name in context["capabilities"]["drop"]]
+    flags.append(f"--read-only={context['readOnlyRootFilesystem']}")
+    if not context["allowPrivilegeEscalation"]:
+        flags.append("--security-opt=no-new-privileges")
+
+    memory = container["resources"]["limits"]["memory"]
+    return [*flags, f"--memory={memory.removesuffix('i')}"]
 
 
 def bind(cluster: Cluster, pod: Json) -> None:

@@ -6,6 +6,7 @@ It follows docs/guides/operate-in-kubernetes.md. Its usage and requirements are 
 
 import json
 import re
+import secrets
 import sys
 import tarfile
 from pathlib import Path
@@ -67,7 +68,7 @@ class Operations:
         self.kubelet.restarts_containers = True
         self.traffic = Traffic(cluster)
 
-    def install(self) -> None:
+    def install(self, chart: str, replicas: int = 1, password_ending: str = "") -> None:
         cluster = self.cluster
         cluster.env["S3_IGNORE_SUBDOMAIN_BUCKETNAME"] = "true"
         cluster.start("amazon", [sys.executable, f"{REPOSITORY}/.ci/amazon/amazon.py", "5000"])
@@ -75,20 +76,20 @@ class Operations:
         cluster.start("amazon-tls", ["socat", listener, "tcp:127.0.0.1:5000"])
         until(lambda: not cluster.attempt("curl --fail -X PUT http://127.0.0.1:5000/backups").returncode, "the bucket")
 
-        # The password has a final line break, as with `--from-file`.
+        Path("admin-password").write_text(secrets.token_hex(16) + password_ending)
         Path("values.json").write_text(json.dumps(VALUES))
         cluster.run(f"""kubectl create namespace kedge
             kubectl label namespace kedge pod-security.kubernetes.io/enforce=restricted
-            openssl rand -hex 32 >cluster-secret; openssl rand -hex 16 >admin-password
+            openssl rand -hex 32 >cluster-secret
             printf 'aws_access_key_id = example\\naws_secret_access_key = example\\n' >s3
             kubectl create secret generic kedge --from-file cluster-secret --from-file admin-password
             kubectl create secret generic backup --from-file s3 --from-literal 'passphrase={PASSPHRASE}'
             kubectl create secret tls kedge-tls --cert tls.crt --key tls.key
             kubectl create configmap kedge-ca --from-file ca.crt=ca.pem
-            helm install kedge {CHART} --values values.json""")
+            helm install kedge {chart} --values values.json""")
         cluster.env |= {"KEDGE_URL": "https://kedge-0.kedge-peers:8228", "KEDGE_USERNAME": "admin"}
         cluster.env["KEDGE_PASSWORD"] = Path("admin-password").read_text().strip()
-        self.wait_for_voters(1)
+        self.wait_for_voters(replicas)
 
         push_image(cluster, ALLOWED, ["etc"])
         push_image(cluster, BLOCKED, ["etc", "usr", "var"])
@@ -120,9 +121,8 @@ class Operations:
         assert "libkedge-demo1" in self.cluster.run(f"kedgectl image content {BLOCKED} --type os")
         self.cluster.run("kedgectl system backups run")
 
-    def scale(self) -> None:
+    def scale(self, counts: list[int]) -> None:
         first_process = self.kubelet.process("kedge-0")
-        counts = [3, 5, 3, 1, 3]
         with self.traffic.running():
             for count in counts:
                 self.kubelet.rollout(steps("Scale")[0].replace("replicas=5", f"replicas={count}"))
@@ -130,8 +130,30 @@ class Operations:
 
         assert self.kubelet.process("kedge-0") is first_process, "scaling restarted a pod"
         self.assert_intact()
-        print(f"ok: 1 node scales to {counts}: {len(self.traffic.acknowledged)} of {self.traffic.write_count} writes were")
+        print(f"ok: the cluster scales to {counts}: {len(self.traffic.acknowledged)} of {self.traffic.write_count} writes were")
         print(f"    acknowledged and none is lost; all {self.traffic.review_count} admission responses are right")
+
+    def isolate(self) -> None:
+        isolated = "https://kedge-2.kedge-peers:8228"
+        unknown = "registry.example.com/shop/unknown:1"
+        rule = "kedgectl admission rule set prod default --unknown"
+        links = [(0, 2), (1, 2), (2, 0), (2, 1)]
+        addresses = list(PEERS.values())
+        route = "\n".join(f"ip -n {addresses[start]} route {{0}} blackhole {addresses[end]}" for start, end in links)
+
+        self.cluster.run(route.format("add"))
+        self.kubelet.run_until(lambda: not self.cluster.attempt(f"{rule} block").returncode, "a write")
+        self.kubelet.run_until(lambda: isolated not in self.traffic.ready_urls(), "the isolated pod to leave")
+
+        path = self.cluster.get("validatingwebhookconfigurations")["items"][0]["webhooks"][0]["clientConfig"]["service"]["path"]
+        response = self.cluster.run(f"curl --include --http1.1 --json '{{}}' {isolated}{path}").lower()
+        assert " 503 " in response and "connection: close" in response, response
+        assert "created" not in {self.traffic.create_pod(unknown) for _ in range(20)}
+
+        self.cluster.run(route.format("delete"))
+        self.wait_for_voters(3)
+        self.cluster.run(f"{rule} allow")
+        print("ok: an isolated node stops admitting images, and returns afterward")
 
     def scale_down_with_a_stopped_pod(self) -> None:
         self.kubelet.held_pods = {"kedge-2"}
@@ -231,8 +253,11 @@ class Operations:
 
 def check(cluster: Cluster, packages: Path) -> None:
     operations = Operations(cluster, packages)
-    operations.install()
-    operations.scale()
+    operations.install(f"{CHART} --set resources.limits.cpu=2", password_ending="\n")
+    cluster.run("kubectl create quota processors --hard limits.cpu=100")
+    operations.scale([3, 5, 3, 1, 3])
+    cluster.run("kubectl delete quota processors")
+    operations.isolate()
     operations.scale_down_with_a_stopped_pod()
     operations.restart()
     operations.restart_agents()

@@ -305,8 +305,11 @@ impl Git<'_> {
             return Ok(read_output(child.stdout.take()));
         }
         let words = read_output(child.stderr.take());
-        let last = words.lines().last().unwrap_or("git failed");
-        let text: String = last.chars().filter(|c| !c.is_control()).take(500).collect();
+
+        // General advice follows the cause.
+        let cause = words.lines().find(|line| line.starts_with("fatal:"));
+        let cause = cause.or_else(|| words.lines().last()).unwrap_or("git failed");
+        let text: String = cause.chars().filter(|c| !c.is_control()).take(500).collect();
         Err(failed(self.place, without_password(&text)))
     }
 }

@@ -1,0 +1,57 @@
+"""Copies programs and libraries of this machine into an image layer.
+
+The layer also lists their Debian packages, so that scanners find their vulnerabilities.
+"""
+
+import re
+import shutil
+import subprocess
+from collections.abc import Iterable
+from pathlib import Path
+
+from formats import Entry
+
+
+def output_of(*command: str | Path) -> str:
+    """Ignores the exit code, which `ldd` and `dpkg` also use for an empty result."""
+    return subprocess.run(command, capture_output=True, text=True, check=False).stdout
+
+
+def require(program: str, package: str) -> Path:
+    path = shutil.which(program, path="/usr/bin:/bin")
+    if not path:
+        raise SystemExit(f"{program} is missing; install the package {package}")
+    return Path(path)
+
+
+def libraries(programs: Iterable[Path]) -> list[Path]:
+    found = {path for program in programs for path in re.findall(r"(/\S+) \(0x", output_of("ldd", program))}
+    return [Path(path) for path in sorted(found)]
+
+
+def packages(files: Iterable[Path]) -> list[str]:
+    if not shutil.which("dpkg"):
+        return []
+
+    # dpkg may know a file in /usr by its path without that prefix.
+    resolved = [str(path.resolve()) for path in files]
+    paths = [spelling for path in resolved for spelling in (path, path.removeprefix("/usr"))]
+    lines = output_of("dpkg", "--search", *paths).splitlines()
+    return sorted({line.split(": ")[0] for line in lines if not line.startswith("diversion")})
+
+
+def describe(files: Iterable[Path]) -> list[Entry]:
+    """Returns the status and the license of each package, and the name of the distribution."""
+    entries = [Entry("etc/os-release", data=Path("/etc/os-release").read_bytes())]
+    for package in packages(files):
+        name = package.split(":")[0]
+        entries.append(Entry(f"var/lib/dpkg/status.d/{name}", data=output_of("dpkg", "--status", package).encode()))
+
+        license_file = Path(f"/usr/share/doc/{name}/copyright")
+        if license_file.is_file():
+            entries.append(Entry(str(license_file)[1:], data=license_file.read_bytes()))
+    return entries
+
+
+def copy(files: Iterable[Path]) -> list[Entry]:
+    return [Entry(str(path)[1:], 0o755, path.read_bytes()) for path in files]
