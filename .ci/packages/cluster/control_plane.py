@@ -17,6 +17,9 @@ API = "10.244.0.1"
 HOSTS = {"kedge.example.com": API, "registry.example.com": "10.244.0.2", "aws.example.com": "10.244.0.3"}
 SERVICES = ["kedge.kedge.svc", "kedge-agent.kedge.svc", *(f"kedge-{index}.kedge-peers" for index in range(5))]
 TIMEOUT_S = 300
+# Traefik's CRD provider waits for all of these kinds.
+TRAEFIK_KINDS = """IngressRoute IngressRouteTCP IngressRouteUDP Middleware MiddlewareTCP ServersTransport ServersTransportTCP
+    TLSOption TLSStore TraefikService""".split()
 
 
 def until(condition: Callable[[], object], what: str, interval_s: float = 1) -> None:
@@ -28,6 +31,17 @@ def until(condition: Callable[[], object], what: str, interval_s: float = 1) -> 
 
 def hosts_file(hosts: dict[str, str]) -> str:
     return "127.0.0.1 localhost\n" + "".join(f"{address} {name}\n" for name, address in hosts.items())
+
+
+def traefik_definition(kind: str) -> Json:
+    """Returns a CRD without a schema."""
+    plural = f"{kind.lower()}s"
+    schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
+    spec: Json = {"group": "traefik.io", "scope": "Namespaced", "names": {"kind": kind, "plural": plural}}
+    spec["versions"] = [{"name": "v1alpha1", "served": True, "storage": True, "schema": schema}]
+
+    header = {"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition"}
+    return {**header, "metadata": {"name": f"{plural}.traefik.io"}, "spec": spec}
 
 
 class Cluster:
@@ -96,7 +110,8 @@ class Cluster:
         self.run("kubectl create -f -; kubectl patch node worker -p '{\"spec\":{\"taints\":[]}}'", json.dumps(node))
         ingress: Json = {"apiVersion": "networking.k8s.io/v1", "kind": "IngressClass", "metadata": {"name": "traefik"}}
         self.run("kubectl create -f -", json.dumps(ingress | {"spec": {"controller": "traefik.io/ingress-controller"}}))
-        traefik = f"""traefik --providers.kubernetesingress --global.checknewversion=false
+        self.run("kubectl create -f -", "\n".join(json.dumps(traefik_definition(kind)) for kind in TRAEFIK_KINDS))
+        traefik = f"""traefik --providers.kubernetescrd --providers.kubernetesingress --global.checknewversion=false
             --providers.providersthrottleduration=0 --entrypoints.tls.address={API}:443 --entrypoints.tls.http.tls"""
         self.start("traefik", traefik.split())
         http = {"addr": "registry.example.com:443", "tls": {"certificate": "tls.crt", "key": "tls.key"}}

@@ -253,7 +253,11 @@ class Operations:
 
 def check(cluster: Cluster, packages: Path) -> None:
     operations = Operations(cluster, packages)
-    operations.install(f"{CHART} --set resources.limits.cpu=2", password_ending="\n")
+    ingress = "ingressHost=kedge.example.com,ingressClass=traefik,ingressTlsSecret=kedge-tls"
+    operations.install(f"{CHART} --set resources.limits.cpu=2,{ingress}", password_ending="\n")
+    until(lambda: not cluster.attempt("kedgectl --url https://kedge.example.com image list").returncode, "the Ingress")
+    print("ok: the Ingress reaches nodes with tlsSecret")
+
     cluster.run("kubectl create quota processors --hard limits.cpu=100")
     operations.scale([3, 5, 3, 1, 3])
     cluster.run("kubectl delete quota processors")

@@ -144,6 +144,7 @@ fn kubernetes(args: &KubernetesArgs) -> Result<String, Failure> {
     facts.insert("include \"kedge.seeds\" .".into(), seeds.join(","));
     facts.insert("include \"kedge.baseUrl\" . | quote".into(), quoted(&base_url(args, &facts)));
     facts.insert("(include \"kedge.hasBackendProtocol\" .)".into(), String::new());
+    facts.insert("(include \"kedge.needsTraefikTransport\" .)".into(), String::new());
     fill(KUBERNETES, &with_image(facts))
 }
 

@@ -31,6 +31,14 @@
 {{- end }}
 {{- end }}
 
+{{/* Not empty if Traefik may serve the Ingress over HTTPS, and the user has not configured that. */}}
+{{- define "kedge.needsTraefikTransport" -}}
+{{- $isInstalled := .Capabilities.APIVersions.Has "traefik.io/v1alpha1/ServersTransport" }}
+{{- $isSelected := contains "traefik" (.Values.ingressClass | default "traefik") }}
+{{- $isConfigured := contains "traefik.ingress.kubernetes.io/service.servers" (toJson .Values.serviceAnnotations) }}
+{{- if and .Values.ingressHost .Values.tlsSecret $isInstalled $isSelected (not $isConfigured) }}true{{ end }}
+{{- end }}
+
 {{/* Writes (list CPU MEMORY_REQUEST MEMORY_LIMIT RESOURCES). RESOURCES overrides single values. */}}
 {{- define "kedge.resources" -}}
 {{- $requests := dict "cpu" (index . 0) "memory" (index . 1) }}
