@@ -27,7 +27,7 @@ def run(home: str, command: list[str], variable: str | None = None) -> str:
     if variable:
         environment.setdefault(variable, "1")
 
-    result = subprocess.run(command, env=environment, cwd=home, capture_output=True, text=True, check=False)
+    result = subprocess.run(command, env=environment, cwd=home, capture_output=True, text=True, timeout=60)
     return result.stdout + result.stderr
 
 
@@ -56,8 +56,11 @@ def main() -> None:
             command = [kedgectl, *(AGENT if tool == "botocore" else SCAN)]
             counts: Counter[str] = Counter()
             for name in sorted(names):
-                is_reported = f"{name} is " in run(home, command, name)
-                kind = "applied" if name in applied else "reported" if is_reported else "silent"
+                if name in applied:
+                    kind = "applied"
+                else:
+                    kind = "reported" if f"{name} is " in run(home, command, name) else "silent"
+
                 counts[kind] += 1
                 if kind == "silent":
                     print(f"silent: {name}", file=sys.stderr)

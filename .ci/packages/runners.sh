@@ -115,10 +115,14 @@ check_ci_image() {
   expect 2 "${run[@]}" "$ci_image" kedgectl scan dir:. --fail-on high
   # shellcheck disable=SC2016 # The container's shell expands it.
   expect 0 "${run[@]}" "$ci_image" sh -c 'kedgectl scan dir:. --fail-on high --baseline "$(git rev-parse HEAD)"'
+  expect 0 "${run[@]}" "$ci_image" git submodule update
+  [ ! -s "$work/command.log" ] || die "git submodule lacks a helper"
   expect 128 "${run[@]}" --env GIT_SSL_CAINFO=/ca.pem "$ci_image" git ls-remote "https://$registry/none.git"
   grep -q "not found" "$work/command.log" || die "Git did not reach the server over TLS"
 
   gitlab=$(sed -n '/^  before_script:/,/^  artifacts:/{/^    - |$/d; s/^    [- ] //p}' "$repo/cli/pipelines/gitlab.yml")
+  install -D /dev/stdin project/.kedge/kedgectl <<<'exit 0'
+  chmod a+w project/.kedge
   run+=(--env SSL_CERT_FILE=/ca.pem)
   expect 2 "${run[@]}" --env "KEDGE_IMAGE=$image" --env KEDGE_FAIL_ON=high "$ci_image" bash -eo pipefail -c "$gitlab"
   jq -e '.vulnerabilities[0]' project/gl-container-scanning-report.json >/dev/null

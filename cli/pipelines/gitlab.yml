@@ -33,14 +33,15 @@ kedge:
         curl --fail --silent --show-error --location "$KEDGE_ARCHIVE" --output kedge.tar.gz
         if [ -n "$KEDGE_SHA256" ]; then echo "$KEDGE_SHA256  kedge.tar.gz" | sha256sum -c; fi
         tar -xzf kedge.tar.gz -C .kedge --strip-components=2 "$(tar -tzf kedge.tar.gz | grep '^[^/]*/bin/kedgectl$')"
+        export PATH="$PWD/.kedge:$PATH"
       elif [ -n "$KEDGE_SHA256" ] || ! command -v kedgectl >/dev/null; then
         test -n "$KEDGE_URL" || { echo "set KEDGE_URL to the URL of your node, KEDGE_ARCHIVE or KEDGE_CI_IMAGE" >&2; exit 64; }
         case $(uname -m) in aarch64 | arm64) architecture=arm64 ;; *) architecture=amd64 ;; esac
         curl --fail --silent --show-error "${KEDGE_URL%/}/v2/system/anchorectl?operating_system=linux&architecture=$architecture" --output kedge.tar.gz
         tar -xzf kedge.tar.gz -C .kedge
         if [ -n "$KEDGE_SHA256" ]; then echo "$KEDGE_SHA256  .kedge/kedgectl" | sha256sum -c; fi
+        export PATH="$PWD/.kedge:$PATH"
       fi
-    - export PATH="$PWD/.kedge:$PATH"
   script:
     - |
       if [ -n "${KEDGE_FEEDS_COPY:-}" ]; then

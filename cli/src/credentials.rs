@@ -22,7 +22,7 @@ use std::path::Path;
 /// The fields of Docker's `config.json` and Podman's `auth.json` that kedge uses.
 #[derive(Default, Deserialize)]
 struct AuthFile {
-    #[serde(default, deserialize_with = "null_as_default")]
+    #[serde(default, deserialize_with = "entries")]
     auths: BTreeMap<String, AuthEntry>,
     /// Default credential helper.
     #[serde(default, rename = "credsStore", deserialize_with = "null_as_default")]
@@ -46,6 +46,13 @@ struct AuthEntry {
     /// Bearer token for the registry itself.
     #[serde(default, rename = "registrytoken")]
     token: String,
+}
+
+fn entries<'de, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<BTreeMap<String, AuthEntry>, D::Error> {
+    let entries: BTreeMap<String, Option<AuthEntry>> = null_as_default(deserializer)?;
+    Ok(entries.into_iter().map(|(key, entry)| (key, entry.unwrap_or_default())).collect())
 }
 
 /// Go reads `null` as an empty value.
@@ -121,7 +128,10 @@ fn from_helpers(file: &AuthFile, registry: &str) -> Result<Option<Credential>, F
     };
     // Helpers store Docker Hub under its legacy URL.
     let server = if registry == "docker.io" { "https://index.docker.io/v1/" } else { registry };
-    helper::get_credential(name, server)
+
+    // `docker login` adds an empty entry when the default helper stores the credentials.
+    let is_expected = own.is_some() || file.auths.keys().any(|key| normal(key) == registry);
+    helper::get_credential(name, server, is_expected)
 }
 
 /// An unusable file only causes a warning, because a public image needs no credentials.
@@ -314,6 +324,7 @@ mod tests {
     #[test]
     fn entries_are_read_as_docker_reads_them() {
         let file = r#"{"credHelpers":null,"auths":{
+            "z.io":null,
             "a.io":{"auth":"YTp4"},
             "https://a.io":{"auth":"Yjp4"},
             "https://c.io/path":{"Auth":"Yzp4"},

@@ -2,6 +2,7 @@
 
 use crate::anchorectl;
 use crate::exit::Failure;
+use kedge_artifact::image::Platform;
 use kedge_egress::{PROXY_VARIABLES, ProxyConfig, ProxyVariables};
 use kedge_source::MavenRepository;
 use std::path::PathBuf;
@@ -165,6 +166,28 @@ fn docker_config_dir() -> Option<PathBuf> {
     get("DOCKER_CONFIG").map(PathBuf::from).or_else(|| Some(home()?.join(".docker")))
 }
 
+pub(crate) fn docker_default_platform() -> Result<Option<Platform>, Failure> {
+    let name = "DOCKER_DEFAULT_PLATFORM";
+    let text = get(name).map(|text| text.to_ascii_lowercase()).filter(|text| text != "linux");
+
+    let platform = text.map(|text| normalize_platform(&text).parse()).transpose();
+    platform.map_err(|error| Failure::usage(format!("{name}: {error}")))
+}
+
+/// Accepts the spellings of `Parse` in containerd/platforms. Every variant of amd64 runs the plain image.
+fn normalize_platform(text: &str) -> String {
+    let (os, machine) = text.split_once('/').unwrap_or(("linux", text));
+    let machine = match machine.split('/').next().unwrap_or_default() {
+        "amd64" | "x86_64" | "x86-64" => "amd64",
+        "aarch64" => "arm64",
+        "armhf" => "arm/v7",
+        "armel" => "arm/v6",
+        "i386" => "386",
+        _ => machine,
+    };
+    format!("{os}/{machine}")
+}
+
 pub(crate) fn engine_settings() -> kedge_source::EngineSettings {
     kedge_source::EngineSettings {
         docker_host: get("DOCKER_HOST"),
@@ -282,8 +305,20 @@ pub(crate) fn anchorectl_files() -> Vec<PathBuf> {
 
 #[cfg(test)]
 mod tests {
-    use super::TABLE;
+    use super::{TABLE, normalize_platform};
     use std::collections::BTreeSet;
+
+    #[test]
+    fn the_platform_spellings_of_docker_are_accepted() {
+        for (text, expected) in [
+            ("linux/x86_64", "linux/amd64"),
+            ("linux/amd64/v2", "linux/amd64"),
+            ("aarch64", "linux/arm64"),
+            ("linux/arm/v7", "linux/arm/v7"),
+        ] {
+            assert_eq!(normalize_platform(text), expected);
+        }
+    }
 
     #[test]
     fn names_are_unique() {

@@ -32,6 +32,19 @@ const HARMLESS_SCANNER_PREFIXES: [&str; 16] = [
     "TRIVY_VERSION",
 ];
 
+/// Properties that set the project's own version, or that configure Maven and Java.
+const HARMLESS_MAVEN_PREFIXES: [&str; 9] = [
+    "revision=",
+    "sha1=",
+    "changelist=",
+    "aether.",
+    "file.encoding=",
+    "java.awt.",
+    "maven.",
+    "org.slf4j.",
+    "style.",
+];
+
 /// The files that Grype and Trivy find in the working directory, and that `--ignore-file` can read.
 const IGNORE_FILES: [&str; 5] =
     [".grype.yaml", ".grype.yml", ".grype/config.yaml", ".grype/config.yml", ".trivyignore"];
@@ -70,7 +83,10 @@ pub(crate) fn warn_about_scanners(
     let general = "pass the setting as a flag";
     warn_about_variables(|name| {
         let is_of_scanner = name.starts_with("GRYPE_") || name.starts_with("TRIVY_");
-        let is_harmless = HARMLESS_SCANNER_PREFIXES.iter().any(|prefix| name.starts_with(prefix));
+        // Kubernetes sets such variables for a Service named `trivy`.
+        let is_of_service = name.contains("_SERVICE_") || name.contains("_PORT");
+        let is_harmless = is_of_service
+            || HARMLESS_SCANNER_PREFIXES.iter().any(|prefix| name.starts_with(prefix));
         replacement(name).or_else(|| (is_of_scanner && !is_harmless).then(|| general.to_owned()))
     });
     warn_about_file(Path::new("trivy.yaml"), "pass its settings as flags");
@@ -89,8 +105,11 @@ pub(crate) fn warn_about_connections() {
         warn_once("ALL_PROXY is ignored, because it is not an HTTP proxy; set HTTPS_PROXY");
     }
 
-    let is_system = |path: &String| SYSTEM_CA_DIRECTORIES.contains(&path.trim_end_matches('/'));
-    let has_own_directory = environment::get("SSL_CERT_DIR").is_some_and(|path| !is_system(&path));
+    let is_own = |path: &str| {
+        Path::new(path).is_dir() && !SYSTEM_CA_DIRECTORIES.contains(&path.trim_end_matches('/'))
+    };
+    let directories = environment::get("SSL_CERT_DIR").unwrap_or_default();
+    let has_own_directory = directories.split(':').any(is_own);
     if has_own_directory && environment::get("SSL_CERT_FILE").is_none() {
         warn_once("SSL_CERT_DIR is ignored; set SSL_CERT_FILE");
     }
@@ -120,9 +139,12 @@ pub(crate) fn warn_about_sigstore() {
 
 /// kedge runs Git without the user's configuration.
 pub(crate) fn warn_about_git(repository: &str) {
-    let variables = ["GIT_SSH", "GIT_SSH_COMMAND", "GIT_PROXY_COMMAND", "GIT_SSL_NO_VERIFY"];
     let advice = "if you need it, clone the repository and scan the directory";
-    warn_about(&variables, advice);
+    if repository.starts_with("https://") {
+        warn_about(&["GIT_SSL_NO_VERIFY"], advice);
+    } else if repository.contains(':') {
+        warn_about(&["GIT_SSH", "GIT_SSH_COMMAND"], advice);
+    }
 
     // This expands the URL without a connection.
     let mut git = Command::new("git");
@@ -134,20 +156,30 @@ pub(crate) fn warn_about_git(repository: &str) {
 }
 
 pub(crate) fn warn_about_maven(project: &Path) {
-    let path = project.join(".mvn/maven.config");
-    let Some(options) = path.is_file().then(|| crate::input::text(&path).ok()).flatten() else {
+    if !project.join("pom.xml").is_file() {
         return;
-    };
-
-    // These CI-friendly properties set only the project's own version.
-    let own_version = ["-Drevision=", "-Dsha1=", "-Dchangelist="];
-    let affects_dependencies = |word: &str| {
-        (word.starts_with("-D") || word.starts_with("-P"))
-            && !own_version.iter().any(|prefix| word.starts_with(prefix))
-    };
-    if String::from_utf8_lossy(&options).split_whitespace().any(affects_dependencies) {
-        warn_about_file(&path, "if it changes a dependency, scan the built archive instead");
     }
+
+    let advice = "if it changes a dependency, scan the built archive instead";
+    if environment::get("MAVEN_ARGS").is_some_and(|options| may_change_dependencies(&options)) {
+        warn_once(&format!("a profile or property in MAVEN_ARGS is ignored; {advice}"));
+    }
+
+    let path = project.join(".mvn/maven.config");
+    let options = path.is_file().then(|| crate::input::text(&path).ok()).flatten();
+    if options.is_some_and(|options| may_change_dependencies(&String::from_utf8_lossy(&options))) {
+        warn_about_file(&path, advice);
+    }
+}
+
+fn may_change_dependencies(maven_options: &str) -> bool {
+    let is_harmless =
+        |property: &str| HARMLESS_MAVEN_PREFIXES.iter().any(|prefix| property.starts_with(prefix));
+
+    maven_options.split_whitespace().any(|word| match word.strip_prefix("-D") {
+        Some(property) => !is_harmless(property),
+        None => ["-P", "--activate-profiles", "--define"].iter().any(|flag| word.starts_with(flag)),
+    })
 }
 
 pub(crate) fn warn_about_aws_connections() {
@@ -168,6 +200,23 @@ pub(crate) fn warn_about_aws_credentials() {
     for name in [".aws/credentials", ".aws/config"] {
         if let Some(home) = environment::home() {
             warn_about_file(&home.join(name), "the agent uses this machine's role");
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn profiles_and_own_properties_may_change_dependencies() {
+        for (options, expected) in [
+            ("-B -Drevision=1.2 -Dfile.encoding=UTF-8 -Dmaven.wagon.http.pool=false", false),
+            ("-B -Dlog4j.version=2.14.1", true),
+            ("-Pprod", true),
+            ("--activate-profiles=prod", true),
+        ] {
+            assert_eq!(may_change_dependencies(options), expected, "{options}");
         }
     }
 }

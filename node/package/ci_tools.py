@@ -18,9 +18,9 @@ GIT_CONFIG = b"[safe]\n\tdirectory = *\n"
 
 
 def git_files(git: Path) -> tuple[list[Path], list[Entry]]:
-    """Returns the programs, and the links and scripts that call them."""
-    scripts = ["git-submodule", "git-sh-setup", "git-sh-i18n"]
-    programs = [git, GIT_DIRECTORY / "git-remote-http", *(GIT_DIRECTORY / name for name in scripts)]
+    """Returns the programs, and their links and settings."""
+    helpers = ["git-remote-http", "git-sh-i18n", "git-sh-i18n--envsubst", "git-sh-setup", "git-submodule"]
+    programs = [git, *(GIT_DIRECTORY / name for name in helpers)]
 
     links = {"git": git, "git-upload-pack": git, "git-remote-https": GIT_DIRECTORY / "git-remote-http"}
     entries = [Entry(f"{str(GIT_DIRECTORY)[1:]}/{name}", 0o777, link=str(target)) for name, target in links.items()]

@@ -120,6 +120,8 @@ pub(crate) async fn run(session: &Session, command: SbomCommand) -> Result<Exit,
 
 async fn generate(session: &Session, args: GenerateArgs) -> Result<Exit, Failure> {
     let located = target::locate(&args.target)?;
+    located.warn_about_short_name(&args.target);
+
     let flags = TargetFlags { file_list: false, ..args.flags.clone() };
     let platforms = flags.platforms(&located).await?;
     if platforms.is_empty() {
@@ -166,10 +168,6 @@ async fn generate_one(
     outputs: &[Spec<SbomFormat>],
 ) -> Result<Exit, Failure> {
     let mut content = target::open(session.ui, located, flags).await?;
-    if let Some(reference) = &content.reference {
-        crate::foreign::registries_conf::warn_about_short_name(&args.target, reference);
-    }
-
     if let Some(name) = &args.name {
         content.info.name.clone_from(name);
     }

@@ -22,8 +22,13 @@ struct HelperOutput {
     secret: String,
 }
 
-/// Returns a helper's credentials for a server, or `None` if it has none or is not installed.
-pub(super) fn get_credential(name: &str, server: &str) -> Result<Option<Credential>, Failure> {
+/// Returns a helper's credentials for a server, or `None` if it has none or is not installed. A helper
+/// that does not work causes a warning if it `is_expected` to have credentials.
+pub(super) fn get_credential(
+    name: &str,
+    server: &str,
+    is_expected: bool,
+) -> Result<Option<Credential>, Failure> {
     let is_name = |b: u8| b.is_ascii_alphanumeric() || b == b'-' || b == b'_' || b == b'.';
     let program = format!("docker-credential-{name}");
     let failed = |what: &str| {
@@ -34,6 +39,12 @@ pub(super) fn get_credential(name: &str, server: &str) -> Result<Option<Credenti
     if name.is_empty() || !name.bytes().all(is_name) {
         return Err(failed("invalid helper name"));
     }
+    let warn = |what: &str| {
+        if is_expected {
+            warn_once(&format!("{program} {what}, so the credentials for {server} are not used"));
+        }
+    };
+
     let started = Command::new(&program)
         .arg("get")
         .stdin(Stdio::piped())
@@ -43,7 +54,7 @@ pub(super) fn get_credential(name: &str, server: &str) -> Result<Option<Credenti
     let mut child = match started {
         Ok(child) => child,
         Err(error) if error.kind() == ErrorKind::NotFound => {
-            warn_once(&format!("{program} is not installed, so its credentials are not used"));
+            warn("is not installed");
             return Ok(None);
         }
         Err(error) => return Err(failed(&error.to_string())),
@@ -53,7 +64,7 @@ pub(super) fn get_credential(name: &str, server: &str) -> Result<Option<Credenti
     if !is_fine {
         let text = text.trim();
         if text.is_empty() {
-            warn_once(&format!("{program} failed for {server}, so its credentials are not used"));
+            warn("failed");
         }
 
         // Docker's own helpers print this on standard output.

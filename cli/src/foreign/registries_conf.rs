@@ -21,6 +21,14 @@ struct Configuration {
     unqualified_search_registries: Option<Vec<String>>,
     registry: Vec<RegistryEntry>,
     aliases: BTreeMap<String, String>,
+    /// The lists `search`, `insecure` and `block` of the format's first version.
+    registries: BTreeMap<String, LegacyList>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct LegacyList {
+    registries: Vec<String>,
 }
 
 #[derive(Default, Deserialize)]
@@ -47,7 +55,7 @@ pub(crate) fn warn_about_short_name(text: &str, reference: &Reference) {
 
     let name = reference.repository.strip_prefix("library/").unwrap_or(&reference.repository);
     if let Some(place) = CONFIGURATION.other_place(name) {
-        warn_once(&format!("{name} was read from Docker Hub, but Podman uses {place}; {ADVICE}"));
+        warn_once(&format!("{name} is read from Docker Hub, but Podman uses {place}; {ADVICE}"));
     }
 }
 
@@ -90,7 +98,14 @@ impl Configuration {
         merged
     }
 
-    fn add(&mut self, later: Self) {
+    fn add(&mut self, mut later: Self) {
+        if let Some(search) = later.registries.remove("search") {
+            self.unqualified_search_registries = Some(search.registries);
+        }
+        let blocked = later.registries.remove("block").unwrap_or_default().registries;
+        let entry = |prefix| RegistryEntry { prefix, blocked: true, ..RegistryEntry::default() };
+        self.registry.extend(blocked.into_iter().map(entry));
+
         if later.unqualified_search_registries.is_some() {
             self.unqualified_search_registries = later.unqualified_search_registries;
         }
@@ -117,12 +132,14 @@ impl Configuration {
         has_mirror.then(|| format!("Podman pulls {prefix} from a mirror"))
     }
 
-    /// Returns the place from which Podman first tries to pull a short name, unless that is Docker Hub.
+    /// Returns a place from which Podman pulls a short name, unless Docker Hub is a candidate.
     fn other_place(&self, name: &str) -> Option<&str> {
         let alias = self.aliases.get(name).filter(|alias| !alias.is_empty());
-        let place = alias.or_else(|| self.unqualified_search_registries.as_ref()?.first())?;
+        let places =
+            alias.map(std::slice::from_ref).or(self.unqualified_search_registries.as_deref())?;
 
-        (place.split('/').next() != Some(DEFAULT_REGISTRY)).then_some(place)
+        let has_hub = places.iter().any(|place| place.split('/').next() == Some(DEFAULT_REGISTRY));
+        places.first().filter(|_| !has_hub).map(String::as_str)
     }
 }
 
@@ -158,8 +175,20 @@ mod tests {
     }
 
     #[test]
+    fn the_first_version_of_the_format_is_read() {
+        let text = "registries.block.registries = ['a.example']\n\
+                    registries.search.registries = ['quay.io', 'docker.io']";
+        let mut configuration = Configuration::default();
+        configuration.add(toml::from_str(text).unwrap());
+
+        let found = configuration.redirection(&"a.example/app".parse().unwrap());
+        assert_eq!(found.as_deref(), Some("Podman blocks a.example"));
+        assert_eq!(configuration.other_place("app"), None);
+    }
+
+    #[test]
     fn an_alias_takes_precedence_over_the_search_list() {
-        let text = r#"unqualified-search-registries = ["quay.io", "docker.io"]
+        let text = r#"unqualified-search-registries = ["quay.io"]
             aliases = {alpine = "docker.io/library/alpine", fedora = "registry.fedoraproject.org/fedora"}"#;
         let configuration: Configuration = toml::from_str(text).unwrap();
 

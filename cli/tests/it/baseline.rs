@@ -282,7 +282,7 @@ fn a_revision_has_its_submodules_and_no_directory_replaces_it() {
 }
 
 #[test]
-fn a_submodule_of_a_git_target_is_a_gap() {
+fn a_submodule_that_is_not_checked_out_is_a_gap() {
     let mut home = home(&RECORDS);
     home.set("PATH", &std::env::var("PATH").unwrap());
     project(&home, "repo/library", &["parse@1.0.0"]);
@@ -290,9 +290,18 @@ fn a_submodule_of_a_git_target_is_a_gap() {
     put(&home.path("repo"), ".gitmodules", "[submodule \"library\"]\npath = library\n");
     commit(&home);
 
-    let run = gate(&home, "git:repo", &[]);
-    assert_eq!(run.code, 1, "{run:?}");
-    assert!(run.stdout.contains("Git submodule is not fetched"), "{run:?}");
+    home.ok(&["sbom", "generate", "git:repo", "-o", "cyclonedx-json=repo.cdx.json"]);
+    fs::remove_dir_all(home.path("repo/library")).unwrap();
+    fs::create_dir(home.path("repo/library")).unwrap();
+    fs::create_dir(home.path("repo/empty")).unwrap();
+
+    for target in ["git:repo", "repo.cdx.json", "dir:repo"] {
+        let run = gate(&home, target, &[]);
+        assert_eq!(run.code, 1, "{target}: {run:?}");
+        assert!(run.stdout.contains("submodule is not checked out"), "{target}: {run:?}");
+    }
+    assert_eq!(gate(&home, "dir:repo", &["--baseline", "HEAD"]).code, 1);
+    assert_eq!(gate(&home, "dir:repo", &["--exclude", "./library"]).code, 0);
 }
 
 #[test]

@@ -5,7 +5,8 @@ use crate::run::{Home, Run};
 use crate::stub::Stub;
 use serde_json::json;
 
-/// Pulls from a registry whose index has only an amd64 image.
+/// Pulls from a registry whose index has only an amd64 image. Podman redirects it, and its credential helper
+/// is missing.
 fn pull(home: &Home) -> (Run, String) {
     let entry = json!({
         "mediaType": "application/vnd.oci.image.manifest.v1+json",
@@ -23,6 +24,11 @@ fn pull(home: &Home) -> (Run, String) {
 
     let registries = format!("[[registry]]\nprefix = '{host}'\nlocation = 'other.example'\n");
     put(&home.path(".config/containers"), "registries.conf", registries);
+    put(
+        &home.path(".docker"),
+        "config.json",
+        json!({"credHelpers": {&host: "missing"}}).to_string(),
+    );
     (home.run(&["sbom", "generate", &format!("{host}/app:1"), "--registry-insecure"]), host)
 }
 
@@ -41,7 +47,6 @@ fn a_pull_reports_the_settings_that_it_cannot_use() {
     let mut home = Home::new();
     home.set("DOCKER_CONTENT_TRUST", "1");
     home.set("DOCKER_AUTH_CONFIG", r#"{"auths": "canary"}"#);
-    put(&home.path(".docker"), "config.json", r#"{"credsStore": "missing"}"#);
 
     let (run, host) = pull(&home);
     for expected in [

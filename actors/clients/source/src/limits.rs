@@ -151,6 +151,8 @@ pub const GIT_BYTES_MAX: u64 = 8 << 30;
 
 /// Bytes read from git's output.
 pub const GIT_OUTPUT_BYTES_MAX: u64 = 16 << 10;
+/// Maximum size of a `.gitmodules` file that is read. That fits about 10,000 submodules.
+pub const GITMODULES_BYTES_MAX: u64 = 1 << 20;
 
 /// Compressed size of a layer's table of contents. Each file takes about 300 bytes of JSON, which
 /// compress to a tenth.

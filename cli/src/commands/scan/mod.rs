@@ -78,8 +78,11 @@ const STALE_AFTER: Duration = Duration::from_secs(5 * 86_400);
 
 pub(crate) async fn run(session: &Session, mut args: ScanArgs) -> Result<Exit, Failure> {
     foreign::warn_about_scanners(trivy::replace_variable, &args.ignore_file);
-    foreign::warn_about_connections();
     trivy::translate(&mut args)?;
+    if !target::is_offline(args.offline) {
+        foreign::warn_about_connections();
+    }
+
     args.enable_feed.retain(|name| !name.is_empty());
     args.target_flags.secrets |= args.fail_on_secrets;
     // Validate all arguments before pulling anything.
@@ -88,6 +91,9 @@ pub(crate) async fn run(session: &Session, mut args: ScanArgs) -> Result<Exit, F
         policy.as_ref().is_some_and(|policy| policy.document().needs_checksums());
     args.target_flags.secrets |= policy.as_ref().is_some_and(|it| it.document().needs_secrets());
     let located = target::locate(&args.target)?;
+    if !args.prefer_docker {
+        located.warn_about_short_name(&args.target);
+    }
     let bases = bases::LocatedBases::new(&args, &located)?;
     let baseline = args.baseline.as_deref().map(|text| LocatedBaseline::new(text, &located));
     let baseline = baseline.transpose()?;
@@ -102,7 +108,7 @@ pub(crate) async fn run(session: &Session, mut args: ScanArgs) -> Result<Exit, F
 
     let criteria = data::Criteria { args: &args, ignored: &ignored, policy: policy.as_ref() };
     let mut content = data.read_target(session, located, criteria).await?;
-    if let Some(reference) = &content.reference {
+    if let Some(reference) = content.reference.as_ref().filter(|_| args.prefer_docker) {
         foreign::registries_conf::warn_about_short_name(&args.target, reference);
     }
 

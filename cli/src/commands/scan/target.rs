@@ -90,13 +90,8 @@ impl FromStr for Platforms {
 
 impl TargetFlags {
     /// Returns the platform for a command that reads a single image.
-    fn one_platform(&self, spec: &TargetSpec) -> Result<Option<Platform>, Failure> {
+    fn one_platform(&self) -> Result<Option<Platform>, Failure> {
         match &self.platform {
-            None if matches!(spec, TargetSpec::Registry(_)) => {
-                let name = "DOCKER_DEFAULT_PLATFORM";
-                let platform = environment::get(name).map(|text| text.parse()).transpose();
-                platform.map_err(|error: PlatformError| Failure::usage(format!("{name}: {error}")))
-            }
             None => Ok(None),
             Some(Platforms::Some(platforms)) if platforms.len() == 1 => {
                 Ok(platforms.first().cloned())
@@ -169,6 +164,15 @@ pub(crate) enum ResolvedTarget {
     Sbom(PathBuf, String),
     /// Content to analyze.
     Content(TargetSpec),
+}
+
+impl ResolvedTarget {
+    /// `text` is the argument that was resolved.
+    pub(crate) fn warn_about_short_name(&self, text: &str) {
+        if let Self::Content(TargetSpec::Registry(reference)) = self {
+            foreign::registries_conf::warn_about_short_name(text, reference);
+        }
+    }
 }
 
 /// Resolves a target argument, so that an invalid one is reported before any other work.
@@ -396,7 +400,14 @@ async fn analyze(
     spec: &TargetSpec,
     flags: &TargetFlags,
 ) -> Result<TargetAnalysis, Failure> {
-    let platform = flags.one_platform(spec)?;
+    let mut platform = flags.one_platform()?;
+    if platform.is_none() && matches!(spec, TargetSpec::Registry(_)) {
+        platform = environment::docker_default_platform()?;
+        if let Some(platform) = &platform {
+            ui.note(&format!("Selecting {platform}, because DOCKER_DEFAULT_PLATFORM names it"));
+        }
+    }
+
     let excluded = flags.excluded()?;
     let source = source(spec, flags, &excluded).await?;
     let stage = Arc::new(ui.stage(&format!("Reading {spec}")));

@@ -4,6 +4,7 @@
 //! [`MavenRepository`] that the caller passes. The virtual file systems of a running system are
 //! skipped.
 
+use super::submodules::is_submodule;
 use crate::error::TargetError;
 use crate::limits::{DIRECTORY_DEPTH_MAX, INCLUDE_DEPTH_MAX};
 use crate::os;
@@ -148,6 +149,12 @@ impl Walker<'_> {
                     continue;
                 }
             };
+            if children.is_empty() && is_submodule(&directory, self.root) {
+                let what = "the Git submodule is not checked out; check it out, or exclude it";
+                let place = self.shown(&directory);
+                self.collector.problem(Problem::degraded("directory_skipped", place, what));
+            }
+
             children.sort();
             for child in children {
                 let inside = self.relative(&child);

@@ -54,8 +54,6 @@ impl GitLocation {
 struct Checkout {
     inner: DirectorySource,
     commit: String,
-    /// The paths of the submodules that were not fetched.
-    unread_submodules: Vec<String>,
     _directory: TempDir,
 }
 
@@ -68,11 +66,6 @@ impl ImageSource for Checkout {
             let mut image = self.inner.image(platform).await?;
             let what = format!("commit {}", self.commit);
             image.notes.push(Problem::info("git_commit", String::new(), what));
-
-            let what =
-                "a Git submodule is not fetched; scan a checkout with its submodules instead";
-            let gap = |path| Problem::degraded("directory_skipped", format!("/{path}"), what);
-            image.notes.extend(self.unread_submodules.iter().map(gap));
             Ok(image)
         }
         .boxed()
@@ -112,25 +105,17 @@ fn check_out(
     if revision.starts_with('-') {
         return Err(failed(place, "a revision must not start with '-'"));
     }
-    let folder = tempfile::tempdir().map_err(|error| failed(place, error.to_string()))?;
+    let folder = tempfile::tempdir()
+        .map_err(|error| failed(place, format!("{error}; set TMPDIR to a writable directory")))?;
     let tree = folder.path().join("tree");
     fs::create_dir(&tree).map_err(|error| failed(place, error.to_string()))?;
     let git = Git { place, environment, tree: &tree, deadline: Instant::now() + GIT_TIMEOUT };
     let local = place.has_submodules.then(|| Path::new(&place.repository));
     let commit = git.check_out(&source, revision, local)?;
-
-    // A baseline that lacks a submodule only makes more findings new.
-    let unread = if place.has_submodules { Vec::new() } else { git.submodules() };
-    let unread_submodules = unread.into_iter().map(|submodule| submodule.path).collect();
     git.remove_metadata()?;
 
     let part = part_of(&tree, &place.path).map_err(|error| failed(place, error.to_string()))?;
-    Ok(Checkout {
-        inner: DirectorySource::new(part),
-        commit,
-        unread_submodules,
-        _directory: folder,
-    })
+    Ok(Checkout { inner: DirectorySource::new(part), commit, _directory: folder })
 }
 
 /// Returns `path` in a checkout, or an empty directory if it is missing or links to another place.
@@ -307,8 +292,11 @@ impl Git<'_> {
         let words = read_output(child.stderr.take());
 
         // General advice follows the cause.
-        let cause = words.lines().find(|line| line.starts_with("fatal:"));
-        let cause = cause.or_else(|| words.lines().last()).unwrap_or("git failed");
+        let lines: Vec<&str> = words.lines().collect();
+        let fatal_index = lines.iter().position(|line| line.starts_with("fatal:"));
+        let cause = lines[..fatal_index.map_or(lines.len(), |index| index + 1)].join(" ");
+        let cause = if cause.is_empty() { "git failed" } else { &cause };
+
         let text: String = cause.chars().filter(|c| !c.is_control()).take(500).collect();
         Err(failed(self.place, without_password(&text)))
     }

@@ -13,6 +13,7 @@ mod layout;
 mod maven;
 mod registry;
 mod spool;
+mod submodules;
 pub(crate) mod unpack;
 
 pub use directory::DirectorySource;
