@@ -60,6 +60,7 @@ def build(root, name, target, profile="dist"):
     machine = target.split("-")[0]
     if target.endswith("-linux-musl") and not rust_target().startswith(machine):
         environment.setdefault(f"CARGO_TARGET_{target.upper().replace('-', '_')}_LINKER", f"{machine}-linux-gnu-gcc")
+        environment.setdefault(f"CC_{target.replace('-', '_')}", f"{machine}-linux-musl-gcc")
 
     command = ["cargo", "build", "--profile", profile, "--locked", "-p", name, "--target", target]
     run(*command, cwd=root, env=environment)
