@@ -66,6 +66,8 @@ action baseline 0 : "INPUT_SBOM=$sbom" "INPUT_BASELINE=$sbom" "GITHUB_STEP_SUMMA
 grep -q "0 new, 0 fixed" "$work/changes.md" || die "the action wrote no changes to the job summary"
 pipeline gitlab-baseline 0 "$gitlab" "${inputs[@]}" "KEDGE_BASELINE=$sbom"
 grep -q "0 new, 0 fixed" "$work/gitlab-baseline/kedge.md"
+action no-baseline 2 : "INPUT_SBOM=$sbom" INPUT_BASELINE=auto INPUT_FETCH_POMS=http://127.0.0.1:9 INPUT_RUN_BUILD_TOOLS=true
+pipeline gitlab-no-baseline 2 "$gitlab" "${inputs[@]}" KEDGE_BASELINE=auto KEDGE_RUN_BUILD_TOOLS=true
 action new-directory 2 : "INPUT_SBOM=$sbom" INPUT_OUTPUT_FILE=reports/kedge.sarif
 action no-boolean 64 : "INPUT_SBOM=$sbom" INPUT_FAIL_BUILD=yes
 action no-gate 0 : "INPUT_SBOM=$sbom" INPUT_FAIL_BUILD=FALSE INPUT_OUTPUT_FORMAT=cyclonedx-json

@@ -20,7 +20,12 @@ inputs:
   grype-version: {description: "Accepted for compatibility and ignored"}
   allow-incomplete: {description: "Pass even if something could not be checked", default: "false"}
   baseline:
-    description: Fail only on what this commit, image, SBOM or JSON report lacks. For a pull request, pass its base commit
+    description: Fail only on what this commit, image, SBOM or JSON report lacks. 'auto' is the base of a pull request
+  fetch-poms:
+    description: Download missing POMs from the repositories in your settings.xml (true), and also from this URL
+  run-build-tools:
+    description: Resolve projects without a lock file with Maven, Gradle or dotnet. This runs the project's code
+    default: "false"
   job-summary: {description: "Write the fix plan, and the changes since the baseline, to the job summary", default: "true"}
   feeds:
     description: Your published copy of the feeds, as PLACE#KEY. If it is unavailable, the scan uses the public sources
@@ -56,6 +61,8 @@ runs:
         KEDGE_DB_DIR: ${{ runner.temp }}/kedge/db
         KEDGE_LAYER_CACHE: ${{ runner.temp }}/kedge/layers
         INPUT_BASELINE: ${{ inputs.baseline }}
+        INPUT_FETCH_POMS: ${{ inputs.fetch-poms }}
+        INPUT_RUN_BUILD_TOOLS: ${{ inputs.run-build-tools }}
         INPUT_IMAGE: ${{ inputs.image }}
         INPUT_PATH: ${{ inputs.path }}
         INPUT_SBOM: ${{ inputs.sbom }}

@@ -7,13 +7,14 @@
 #
 # kedgectl comes from the node. Without a node, set KEDGE_ARCHIVE to the URL of a release archive. Or set
 # KEDGE_CI_IMAGE to the kedgectl image in your registry, which needs no download.
-# With KEDGE_BASELINE, the job fails only on new findings: see docs/guides/ci.md.
+# With KEDGE_BASELINE=auto, a merge request fails only on new findings: see docs/guides/ci.md.
+# For KEDGE_IMAGE=dir:. without a lock file, set KEDGE_FETCH_POMS to true or a URL, or KEDGE_RUN_BUILD_TOOLS to true.
 # KEDGE_FEEDS_COPY names your published copy of the feeds. KEDGE_ENABLE_FEEDS=wolfi,chainguard enables those feeds.
 kedge:
   stage: test
   image: $KEDGE_CI_IMAGE
   variables:
-    KEDGE_CI_IMAGE: buildpack-deps:bookworm-curl
+    KEDGE_CI_IMAGE: buildpack-deps:bookworm-scm
     KEDGE_IMAGE: registry:$CI_REGISTRY_IMAGE:$CI_COMMIT_SHA
     KEDGE_FAIL_ON: high
     KEDGE_DB_DIR: $CI_PROJECT_DIR/.kedge/db
@@ -27,18 +28,18 @@ kedge:
     when: always # also when the gate fails
   before_script:
     - test -z "$CS_IMAGE" || echo "CS_IMAGE is ignored; set KEDGE_IMAGE" >&2
-    - mkdir -p .kedge
+    - mkdir -p .kedge && echo '*' >.kedge/.gitignore
     - |
       if [ -n "$KEDGE_ARCHIVE" ]; then
-        curl --fail --silent --show-error --location "$KEDGE_ARCHIVE" --output kedge.tar.gz
-        if [ -n "$KEDGE_SHA256" ]; then echo "$KEDGE_SHA256  kedge.tar.gz" | sha256sum -c; fi
-        tar -xzf kedge.tar.gz -C .kedge --strip-components=2 "$(tar -tzf kedge.tar.gz | grep '^[^/]*/bin/kedgectl$')"
+        curl --fail --silent --show-error --location "$KEDGE_ARCHIVE" --output .kedge/kedge.tar.gz
+        if [ -n "$KEDGE_SHA256" ]; then echo "$KEDGE_SHA256  .kedge/kedge.tar.gz" | sha256sum -c; fi
+        tar -xzf .kedge/kedge.tar.gz -C .kedge --strip-components=2 "$(tar -tzf .kedge/kedge.tar.gz | grep '^[^/]*/bin/kedgectl$')"
         export PATH="$PWD/.kedge:$PATH"
       elif [ -n "$KEDGE_SHA256" ] || ! command -v kedgectl >/dev/null; then
         test -n "$KEDGE_URL" || { echo "set KEDGE_URL to the URL of your node, KEDGE_ARCHIVE or KEDGE_CI_IMAGE" >&2; exit 64; }
         case $(uname -m) in aarch64 | arm64) architecture=arm64 ;; *) architecture=amd64 ;; esac
-        curl --fail --silent --show-error "${KEDGE_URL%/}/v2/system/anchorectl?operating_system=linux&architecture=$architecture" --output kedge.tar.gz
-        tar -xzf kedge.tar.gz -C .kedge
+        curl --fail --silent --show-error "${KEDGE_URL%/}/v2/system/anchorectl?operating_system=linux&architecture=$architecture" --output .kedge/kedge.tar.gz
+        tar -xzf .kedge/kedge.tar.gz -C .kedge
         if [ -n "$KEDGE_SHA256" ]; then echo "$KEDGE_SHA256  .kedge/kedgectl" | sha256sum -c; fi
         export PATH="$PWD/.kedge:$PATH"
       fi
@@ -57,7 +58,10 @@ kedge:
       esac
     - |
       case "$(kedgectl scan --help)" in *--baseline*) format=grouped ;; *) format=table ;; esac
-      kedgectl scan "$KEDGE_IMAGE" --prefer-docker --fail-on "$KEDGE_FAIL_ON" ${KEDGE_BASELINE:+"--baseline=$KEDGE_BASELINE"} \
+      set -- ${KEDGE_BASELINE:+"--baseline=$KEDGE_BASELINE"}
+      case ${KEDGE_FETCH_POMS:-false} in false) ;; true) set -- "$@" --fetch-poms ;; *) set -- "$@" "--fetch-poms=$KEDGE_FETCH_POMS" ;; esac
+      if [ "${KEDGE_RUN_BUILD_TOOLS:-}" = true ]; then set -- "$@" --run-build-tools; fi
+      kedgectl scan "$KEDGE_IMAGE" --prefer-docker --fail-on "$KEDGE_FAIL_ON" "$@" \
         -o "$format" -o markdown=kedge.md -o gitlab=gl-container-scanning-report.json
   artifacts:
     when: always

@@ -59,7 +59,8 @@ log_format=table
 if [[ $help == *--baseline* ]]; then log_format=grouped; fi
 arguments=(--prefer-docker -o "$log_format" -o "$format=$report")
 if [ -n "${INPUT_BASELINE:-}" ]; then
-  # actions/checkout fetches only one commit. If this fetch fails, the scan reports the missing baseline.
+  # actions/checkout fetches only one commit, and an older kedgectl fetches none. If this fetch fails, the scan
+  # reports the missing baseline.
   checkout=${INPUT_PATH:-.}
   [ -d "$checkout" ] || checkout=$(dirname -- "$checkout")
   if [[ $INPUT_BASELINE =~ ^[0-9a-f]{40}$ ]] && ! git -C "$checkout" cat-file -e "$INPUT_BASELINE" 2>/dev/null; then
@@ -67,6 +68,11 @@ if [ -n "${INPUT_BASELINE:-}" ]; then
   fi
   arguments+=("--baseline=$INPUT_BASELINE")
 fi
+case ${INPUT_FETCH_POMS:-false} in
+  *://*) arguments+=("--fetch-poms=$INPUT_FETCH_POMS") ;;
+  *) if is_on INPUT_FETCH_POMS; then arguments+=(--fetch-poms); fi ;;
+esac
+if is_on INPUT_RUN_BUILD_TOOLS; then arguments+=(--run-build-tools); fi
 if is_on INPUT_FAIL_BUILD true; then arguments+=(--fail-on "${INPUT_SEVERITY_CUTOFF:-medium}"); fi
 if is_on INPUT_ONLY_FIXED; then arguments+=(--only-fixed); fi
 if is_on INPUT_BY_CVE; then arguments+=(--by-cve); fi

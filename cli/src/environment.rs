@@ -67,6 +67,8 @@ pub(crate) const TABLE: &[(&str, &str)] = &[
     ("SSH_AUTH_SOCK", "passed to git for git:URL, along with PATH, HOME and the proxy variables"),
     ("GIT_SSL_CAINFO", "PEM file with the CA certificates that git trusts for git:URL"),
     ("MAVEN_OPTS", "Maven's local repository, as -Dmaven.repo.local=DIR; MAVEN_ARGS also works"),
+    ("MAVEN_ARGS", "Maven's settings for --fetch-poms, as -s FILE (default: ~/.m2/settings.xml)"),
+    ("CI", "if set, --baseline fetches the commits that it needs; 'auto' reads the CI's variables"),
     ("AWS_REGION", "region for 'agent ecs' (fallback: AWS_DEFAULT_REGION)"),
     (
         "AWS_ACCESS_KEY_ID",
@@ -212,7 +214,23 @@ pub(crate) fn surroundings() -> kedge_source::LocalEnvironment {
     }
 }
 
-fn maven_repository() -> Option<MavenRepository> {
+/// Returns the user's Maven settings, and whether the user has named the file.
+pub(crate) fn maven_settings() -> Option<(PathBuf, bool)> {
+    let arguments = get("MAVEN_ARGS").unwrap_or_default().replace("--settings=", "-s ");
+    let mut words =
+        arguments.split_whitespace().skip_while(|word| !matches!(*word, "-s" | "--settings"));
+
+    let named = words.nth(1).map(|path| (PathBuf::from(path.trim_matches(['"', '\''])), true));
+    named.or_else(|| Some((home()?.join(".m2/settings.xml"), false)))
+}
+
+/// Returns true in a CI job. Jenkins, Azure Pipelines and TeamCity may not set `CI`.
+pub(crate) fn is_ci() -> bool {
+    let is_set = |name: &str| get(name).is_some_and(|value| parse_boolean(&value) != Some(false));
+    ["CI", "JENKINS_URL", "TF_BUILD", "TEAMCITY_VERSION"].into_iter().any(is_set)
+}
+
+pub(crate) fn maven_repository() -> Option<MavenRepository> {
     let mut options = ["MAVEN_ARGS", "MAVEN_OPTS"].into_iter().filter_map(get);
     let named = options.find_map(|options| MavenRepository::of_options(&options));
     named.or_else(|| MavenRepository::of_user(&home()?))
@@ -246,6 +264,10 @@ pub(crate) fn database_dir() -> Option<PathBuf> {
 
 pub(crate) fn layer_cache_dir() -> Option<PathBuf> {
     Some(xdg("XDG_CACHE_HOME", ".cache")?.join("kedge/layers"))
+}
+
+pub(crate) fn pom_cache_dir() -> Option<PathBuf> {
+    Some(xdg("XDG_CACHE_HOME", ".cache")?.join("kedge/poms"))
 }
 
 /// Files that may hold registry credentials, the most specific first.

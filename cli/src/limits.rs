@@ -79,3 +79,27 @@ pub(crate) const RESOURCE_DEPTH_MAX: usize = 16;
 
 /// Problems of those files that are printed; the rest are counted.
 pub(crate) const PROBLEMS_SHOWN: usize = 100;
+
+/// Timeout for one run of a package manager or build tool. A first Gradle run takes several minutes.
+pub(crate) const TOOL_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(1_800);
+
+/// How often a running tool is checked for its end.
+pub(crate) const TOOL_POLL_INTERVAL: std::time::Duration = std::time::Duration::from_millis(10);
+
+/// Bytes at the end of a failed tool's output that are searched for the cause.
+pub(crate) const TOOL_OUTPUT_BYTES_MAX: u64 = 64 << 10;
+
+/// Characters of that cause in a message.
+pub(crate) const TOOL_CAUSE_CHARS_MAX: usize = 400;
+
+/// Maximum bytes of a temporary copy of a project, without installed packages and build output.
+pub(crate) const WORKSPACE_BYTES_MAX: u64 = 16 << 30;
+
+/// Maximum POMs that one scan downloads. A large Spring application needs about 1,000.
+pub(crate) const POM_DOWNLOADS_MAX: usize = 50_000;
+
+/// Maximum upgrades that one `fix` tries. A project that was neglected for years has about 200.
+pub(crate) const FIX_STEPS_MAX: usize = 2_000;
+
+/// Maximum packages that one command of a package manager updates, which keeps its line short.
+pub(crate) const UPDATED_PACKAGES_MAX: usize = 100;

@@ -6,7 +6,8 @@
 //! `cli` defines the global flags, and `commands` has one module per top-level command. Each
 //! command receives a `Session`. `node` connects to a node through `kedge-client`, `output` writes
 //! data to stdout, `ui` writes progress and warnings to stderr, and `exit` defines the exit codes.
-//! `foreign` warns about the settings of other tools that have no effect.
+//! `foreign` warns about the settings of other tools that have no effect. `tool` runs a package manager
+//! in a `workspace`, which is a temporary copy of a project.
 //!
 //! Local commands use the same engines as a node, so the same input and vulnerability data give the
 //! same result. This crate must not depend on a node's internals: it uses only the types in
@@ -31,8 +32,10 @@ mod output;
 mod parts;
 mod receive;
 mod text;
+mod tool;
 mod topics;
 mod ui;
+mod workspace;
 
 use crate::cli::{Cli, Global};
 use crate::commands::Command;
@@ -70,6 +73,11 @@ impl Session {
             reliability: global.reliability(),
             yes: global.yes,
         }
+    }
+
+    /// Returns a session that prints neither progress nor warnings.
+    pub(crate) fn muted(&self) -> Self {
+        Self { ui: self.ui.muted(), overrides: self.overrides.clone(), ..*self }
     }
 
     /// Returns a client for the node that the flags, environment and context select.

@@ -49,6 +49,7 @@ enum ProgressDisplay {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Ui {
     shown: ProgressDisplay,
+    hides_warnings: bool,
     /// Whether to show request IDs and causes.
     pub(crate) verbose: bool,
     /// Whether prompts are possible: standard input and standard error are both terminals.
@@ -66,7 +67,12 @@ impl Ui {
             ProgressMode::Json => ProgressDisplay::Json,
             ProgressMode::None => ProgressDisplay::Nothing,
         };
-        Self { shown, verbose, interactive: terminal && std::io::stdin().is_terminal() }
+        let interactive = terminal && std::io::stdin().is_terminal();
+        Self { shown, hides_warnings: false, verbose, interactive }
+    }
+
+    pub(crate) const fn muted(self) -> Self {
+        Self { shown: ProgressDisplay::Nothing, hides_warnings: true, ..self }
     }
 
     /// Makes [`warn_once`] print through this instance.
@@ -77,6 +83,7 @@ impl Ui {
     /// Prints a warning, even if progress is hidden.
     pub(crate) fn warn(self, text: &str) {
         match self.shown {
+            _ if self.hides_warnings => {}
             ProgressDisplay::Json => event(&json!({"event": "warning", "message": text})),
             ProgressDisplay::Bars | ProgressDisplay::Plain | ProgressDisplay::Nothing => {
                 let mark = owo_colors::OwoColorize::yellow(&"warning:").to_string();

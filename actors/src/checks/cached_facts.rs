@@ -108,6 +108,7 @@ impl CachedFindings {
             packages: sbom.packages.iter().filter(|it| it.kind.is_os()).take(1).cloned().collect(),
             problems: sbom.problems.clone(),
             relationships: Vec::new(),
+            projects: Vec::new(),
         };
         Self { engine: engine.clone(), sbom, matches }
     }

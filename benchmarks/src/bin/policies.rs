@@ -213,9 +213,8 @@ fn policy(rules: usize) -> Result<Policy> {
     Ok(Policy::new(document))
 }
 
-fn main() -> Result<()> {
-    let Arguments { packages, rules, rounds } = Arguments::parse();
-    let sbom = Sbom {
+fn sbom(package_count: usize) -> Sbom {
+    Sbom {
         schema: SBOM_SCHEMA,
         generator: Generator { name: "kedge".to_owned(), version: "1".to_owned() },
         target: Target {
@@ -226,10 +225,16 @@ fn main() -> Result<()> {
             layers: Vec::new(),
         },
         distro: None,
-        packages: (0..packages).map(package).collect(),
+        packages: (0..package_count).map(package).collect(),
         problems: Vec::new(),
         relationships: Vec::new(),
-    };
+        projects: Vec::new(),
+    }
+}
+
+fn main() -> Result<()> {
+    let Arguments { packages, rules, rounds } = Arguments::parse();
+    let sbom = sbom(packages);
     let chosen = sbom.packages.iter().take(2 * packages / 5).enumerate();
     let matches = Matches {
         findings: chosen.map(|(index, package)| finding(index, package)).collect(),

@@ -31,6 +31,7 @@ pub(crate) mod explain;
 pub(crate) mod feed;
 pub(crate) mod finding;
 pub(crate) mod fix;
+pub(crate) mod fix_plan;
 pub(crate) mod group;
 pub(crate) mod image;
 pub(crate) mod install;
@@ -78,8 +79,9 @@ use clap::Subcommand;
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     Scan(Box<scan::ScanArgs>),
+    Fix(Box<fix::FixArgs>),
     #[command(subcommand)]
-    Sbom(sbom::SbomCommand),
+    Sbom(Box<sbom::SbomCommand>),
     #[command(subcommand)]
     Db(db::DbCommand),
     Explain(explain::ExplainArgs),
@@ -115,7 +117,7 @@ pub(crate) enum Command {
     #[command(subcommand, visible_alias = "applications")]
     Application(application::ApplicationCommand),
     #[command(subcommand, visible_alias = "policies")]
-    Policy(policy::PolicyCommand),
+    Policy(Box<policy::PolicyCommand>),
     #[command(subcommand, visible_alias = "signers")]
     Signer(signer::SignerCommand),
     #[command(subcommand, visible_alias = "feeds")]
@@ -209,7 +211,8 @@ pub(crate) enum Command {
 pub(crate) async fn run(session: &Session, command: Command) -> Result<Exit, Failure> {
     match command {
         Command::Scan(args) => scan::run(session, *args).await,
-        Command::Sbom(command) => sbom::run(session, command).await,
+        Command::Fix(args) => fix::run(session, *args).await,
+        Command::Sbom(command) => sbom::run(session, *command).await,
         Command::Db(command) => db::run(session, command).await,
         Command::Explain(args) => explain::run(session, &args),
         Command::Verify(args) => verify::run(session, *args).await,
@@ -228,7 +231,7 @@ pub(crate) async fn run(session: &Session, command: Command) -> Result<Exit, Fai
         Command::Lifecycle(command) => lifecycle::run(session, command).await,
         Command::Source(command) => source::run(session, command).await,
         Command::Application(command) => application::run(session, command).await,
-        Command::Policy(command) => policy::run(session, command).await,
+        Command::Policy(command) => policy::run(session, *command).await,
         Command::Signer(command) => signer::run(session, command).await,
         Command::Feed(command) => feed::run(session, command).await,
         Command::Finding(command) => finding::run(session, command).await,

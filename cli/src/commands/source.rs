@@ -5,12 +5,9 @@ mod vulnerabilities;
 
 use crate::Session;
 use crate::commands::application::{Names, version};
-use crate::commands::classifiers::ClassifierFlags;
 use crate::commands::contents::{self, TypeFlags};
 use crate::commands::documents::{self, Artifact, SbomOutput, Selection};
-use crate::commands::fix::{self, PlanFlags};
-use crate::commands::scan::cache::CacheFlags;
-use crate::commands::scan::registry::RegistryFlags;
+use crate::commands::fix_plan::{self, PlanFlags};
 use crate::commands::scan::target::{self, ResolvedTarget, TargetFlags};
 use crate::exit::{Exit, Failure};
 use crate::input;
@@ -203,7 +200,7 @@ pub(crate) async fn run(session: &Session, command: SourceCommand) -> Result<Exi
             let source_id = id(&client, &source).await?;
             let query = SourceFixPlanQuery { policy_id: flags.policy.clone() };
             let request = client.call(GetSourceFixPlan { source_id, query });
-            return fix::show(session, &flags, request).await;
+            return fix_plan::show(session, &flags, request).await;
         }
         SourceCommand::Sbom(args) => {
             let source_id = id(&client, &args.source).await?;
@@ -276,20 +273,6 @@ pub(crate) async fn id_or_commit(client: &Client, text: &str) -> Result<String, 
     }
 }
 
-const FLAGS: TargetFlags = TargetFlags {
-    platform: None,
-    catalogers: None,
-    exclude: Vec::new(),
-    classifiers: ClassifierFlags::NONE,
-    secrets: false,
-    file_list: false,
-    package_files: false,
-    on_pull: None,
-    partial_pull: false,
-    cache: CacheFlags::OFF,
-    registry: RegistryFlags::DEFAULT,
-};
-
 async fn add(session: &Session, client: &Client, args: AddArgs) -> Result<(), Failure> {
     let (host, repository_name, revision) = parts(&args.source)?;
     let request = SourceImportMetadata {
@@ -318,7 +301,9 @@ async fn add(session: &Session, client: &Client, args: AddArgs) -> Result<(), Fa
 async fn sbom_of(session: &Session, from: &str) -> Result<Vec<u8>, Failure> {
     let content = match target::locate(from)? {
         ResolvedTarget::Sbom(path, _) => return input::document(&path),
-        content @ ResolvedTarget::Content(_) => target::open(session.ui, content, &FLAGS).await?,
+        content @ ResolvedTarget::Content(_) => {
+            target::open(session.ui, content, &TargetFlags::unset()).await?
+        }
     };
 
     // Reject an unrecognized file, because its empty SBOM would pass every gate.

@@ -9,7 +9,7 @@ use std::sync::LazyLock;
 
 /// The top-level commands by heading, in the order of the help.
 pub(crate) const GROUPS: [(&str, &[&str]); 8] = [
-    ("Scan without a server", &["scan", "sbom", "db", "explain", "verify", "attest"]),
+    ("Scan without a server", &["scan", "fix", "sbom", "db", "explain", "verify", "attest"]),
     ("Connect to a node", &["login", "logout", "whoami", "context"]),
     (
         "Images and SBOMs",

@@ -8,13 +8,13 @@ use serde_json::{Map, json};
 use std::fs;
 use std::process::Command;
 
-const RECORDS: [(&str, &str, &str); 3] =
+pub(crate) const RECORDS: [(&str, &str, &str); 3] =
     [("npm", "parse", "CVE-2030-1"), ("npm", "zip", "CVE-2030-2"), ("npm", "tint", "MAL-2030-1")];
 
 const UNLOCKED: &str = r#"{"name": "tool", "dependencies": {"left": "^2"}}"#;
 
 /// Writes an npm project with these packages, each as `name@version`.
-fn project(home: &Home, directory: &str, packages: &[&str]) {
+pub(crate) fn project(home: &Home, directory: &str, packages: &[&str]) {
     let entry = |text: &&str| {
         let (name, version) = text.split_once('@').unwrap();
         (format!("node_modules/{name}"), json!({"version": version}))
@@ -25,24 +25,29 @@ fn project(home: &Home, directory: &str, packages: &[&str]) {
     put(&home.path(directory), "package-lock.json", lock.to_string());
 }
 
-fn gate(home: &Home, target: &str, flags: &[&str]) -> Run {
+pub(crate) fn gate(home: &Home, target: &str, flags: &[&str]) -> Run {
     home.run(&[&["scan", target, "--fail-on", "unknown"], flags].concat())
 }
 
-fn commit(home: &Home) {
+pub(crate) fn commit(home: &Home) {
     commit_in(home, "repo");
 }
 
 fn commit_in(home: &Home, directory: &str) {
-    for arguments in [
-        &["init", "-q"][..],
-        &["add", "-A", "--no-warn-embedded-repo"],
-        &["commit", "-qm", "change"],
-    ] {
-        let mut git = Command::new("git");
-        git.args(["-c", "user.name=test", "-c", "user.email=test@example.com"]).args(arguments);
-        assert!(git.current_dir(home.path(directory)).status().unwrap().success());
+    for arguments in ["init -q -b main", "add -A --no-warn-embedded-repo", "commit -qm change"] {
+        git(home, directory, arguments);
     }
+}
+
+/// Returns the output. `arguments` are separated by spaces.
+pub(crate) fn git(home: &Home, directory: &str, arguments: &str) -> String {
+    let mut git = Command::new("git");
+    git.args(["-c", "user.name=test", "-c", "user.email=test@example.com"])
+        .args(arguments.split(' '));
+
+    let output = git.current_dir(home.path(directory)).output().unwrap();
+    assert!(output.status.success(), "git {arguments}: {output:?}");
+    String::from_utf8(output.stdout).unwrap().trim().to_owned()
 }
 
 #[test]

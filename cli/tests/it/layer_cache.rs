@@ -2,6 +2,7 @@
 
 use crate::fixtures;
 use crate::run::Home;
+use serde_json::json;
 use std::fs;
 use std::path::PathBuf;
 
@@ -82,4 +83,25 @@ fn a_layer_that_fails_its_digest_is_not_cached() {
     let run = home.run(&["sbom", "generate", "app.tar", "--layer-cache", "layers"]);
     assert!(run.code != 0 && run.stderr.contains("diff ID"), "{run:?}");
     assert_eq!(entries(&home).len(), 0);
+}
+
+#[test]
+fn a_token_in_a_dependency_url_is_not_cached() {
+    let home = Home::new();
+    let manifest = json!({"name": "app", "version": "1.0.0", "dependencies": {
+        "a": "git+https://ci:s3cret@git.example/a.git", "b": "https://files.example/b.tgz?token=s3cret"}});
+    let layer = fixtures::tar(&[("app/package.json", manifest.to_string().as_bytes())]);
+
+    let index = json!([{"Config": "config.json", "Layers": ["layer.tar"]}]).to_string();
+    let files = [
+        ("manifest.json", index.as_bytes()),
+        ("config.json", &fixtures::config(&layer)),
+        ("layer.tar", &layer),
+    ];
+    fs::write(home.path("app.tar"), fixtures::tar(&files)).unwrap();
+    generate(&home, "app.tar", &[]);
+
+    let [entry] = <[PathBuf; 1]>::try_from(entries(&home)).unwrap();
+    let text = String::from_utf8_lossy(&fs::read(entry).unwrap()).into_owned();
+    assert!(text.contains("git.example") && !text.contains("s3cret"), "{text}");
 }

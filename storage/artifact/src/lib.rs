@@ -9,7 +9,8 @@
 //! and has no storage dependency.
 //!
 //! All types are encoded both as JSON (documents) and with a positional codec (rows, caches), so
-//! none may use serde's `skip_serializing_if`, `untagged` or `flatten`.
+//! none may use serde's `skip_serializing_if`, `untagged` or `flatten`. The exception is
+//! [`sbom::Sbom`], which is only a document.
 
 pub mod advisory;
 pub mod attachment;
@@ -29,6 +30,7 @@ pub mod name_set;
 pub mod not_checked;
 pub mod package;
 pub mod problem;
+pub mod project;
 pub mod provenance;
 pub mod purl;
 pub mod reference;

@@ -5,6 +5,7 @@ use crate::distro::Distro;
 use crate::image::{Layer, Platform};
 use crate::package::{Package, PackageId};
 use crate::problem::Problem;
+use crate::project::Project;
 use serde::{Deserialize, Serialize};
 
 /// Version of the native SBOM format. Raise it only if the previous release would misread a
@@ -29,6 +30,10 @@ pub struct Sbom {
     /// Relationships other than ownership (`Package::owned_by`), sorted. Empty in schema 1.
     #[serde(default)]
     pub relationships: Vec<Relationship>,
+    /// The dependency graphs of a directory, sorted by path. Omitted if there are none, so that the
+    /// documents of images and of older releases keep their digests.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub projects: Vec<Project>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]

@@ -48,6 +48,25 @@ impl FixPlan {
     }
 }
 
+impl FixStep {
+    /// Returns the description and the instructions.
+    #[must_use]
+    pub fn instructions_markdown(&self) -> String {
+        let mut out = format!("{}\n", escape(&self.description));
+
+        for instruction in &self.instructions {
+            // The fence must be longer than any run of backticks in the text.
+            let longest = instruction.text.split(|c| c != '`').map(str::len).max().unwrap_or(0);
+            let fence = "`".repeat(longest.max(2) + 1);
+
+            let label = escape(&instruction.label);
+            let language = escape(&instruction.language);
+            let _ = writeln!(out, "\n{label}:\n\n{fence}{language}\n{}\n{fence}", instruction.text);
+        }
+        out
+    }
+}
+
 fn reason(reason: &PolicyReason) -> String {
     let some = |names: &[String], separator| {
         let rest = if names.len() > NAMES_MAX { " and others" } else { "" };
@@ -81,14 +100,7 @@ fn write_outcome(out: &mut String, label: &str, outcome: &PlanOutcome) {
 fn write_step(out: &mut String, number: usize, step: &FixStep) {
     let _ = writeln!(out, "### {number}. {}\n", escape(&step.headline()));
     let noun = if step.fixed.len() == 1 { "finding" } else { "findings" };
-    let _ = writeln!(out, "Fixes {} {noun}. {}\n", step.fixed.len(), escape(&step.description));
-    for instruction in &step.instructions {
-        // The fence must be longer than any run of backticks in the text.
-        let longest = instruction.text.split(|c| c != '`').map(str::len).max().unwrap_or(0);
-        let fence = "`".repeat(longest.max(2) + 1);
-        let (label, language) = (escape(&instruction.label), escape(&instruction.language));
-        let _ = writeln!(out, "{label}:\n\n{fence}{language}\n{}\n{fence}\n", instruction.text);
-    }
+    let _ = writeln!(out, "Fixes {} {noun}. {}", step.fixed.len(), step.instructions_markdown());
     for note in &step.notes {
         let _ = writeln!(out, "> {}\n", escape(note));
     }

@@ -13,6 +13,7 @@ pub mod limits;
 
 mod endpoints;
 pub mod location;
+pub mod maven;
 pub mod options;
 pub mod schedule;
 mod token;

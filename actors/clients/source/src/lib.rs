@@ -55,8 +55,8 @@ pub use ranges::READ_IN_PART;
 pub use signed::{SignedError, SigningKey, signed_classifiers};
 pub use source::{Image, ImageSource, LayerInput, LayerSource, LayerStream, RawDocument};
 pub use sources::{
-    DirectorySource, DockerArchiveSource, Engine, EngineSettings, GitLocation, LocalEnvironment,
-    MavenRepository, OciArchiveSource, OciLayoutSource, RegistrySource, from_engine, from_git,
-    from_stream, is_in_docker, open, open_local,
+    Checkout, DirectorySource, DockerArchiveSource, Engine, EngineSettings, GitLocation,
+    LocalEnvironment, MavenRepository, OciArchiveSource, OciLayoutSource, RegistrySource, Revision,
+    from_engine, from_git, from_stream, is_in_docker, open, open_local,
 };
 pub use spec::{SpecError, TargetSpec};

@@ -149,6 +149,12 @@ pub const GIT_TIMEOUT: Duration = Duration::from_secs(600);
 /// Size of a shallow clone, including its working tree.
 pub const GIT_BYTES_MAX: u64 = 8 << 30;
 
+/// Bytes of a list of files from git. That fits more than five million paths.
+pub const GIT_LIST_BYTES_MAX: u64 = 1 << 30;
+
+/// Levels of submodules in a revision. Real projects have up to three.
+pub const SUBMODULE_DEPTH_MAX: usize = 16;
+
 /// Bytes read from git's output.
 pub const GIT_OUTPUT_BYTES_MAX: u64 = 16 << 10;
 /// Maximum size of a `.gitmodules` file that is read. That fits about 10,000 submodules.

@@ -1,6 +1,6 @@
 //! Parses the target argument of a scan.
 
-use crate::sources::{Engine, GitLocation};
+use crate::sources::{Engine, GitLocation, Revision};
 use kedge_artifact::reference::{Reference, ReferenceError};
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -42,6 +42,8 @@ pub enum TargetSpec {
     },
     /// `git:URL[#REVISION]`, `repo:PATH`: a git repository.
     Git(GitLocation),
+    /// A commit of a local checkout. It has no spelling, and serves as a baseline.
+    Revision(Revision),
 }
 
 /// An invalid target argument.
@@ -201,6 +203,7 @@ impl fmt::Display for TargetSpec {
                 write!(f, "git:{}", crate::sources::without_password(repository))?;
                 return revision.as_ref().map_or(Ok(()), |revision| write!(f, "#{revision}"));
             }
+            Self::Revision(revision) => return write!(f, "commit {}", revision.commit),
             Self::OciDir { path, name } => ("oci", path, name.as_deref()),
             Self::OciArchive { path, name } => ("oci-archive", path, name.as_deref()),
             Self::DockerArchive { path, name } => ("docker-archive", path, name.as_deref()),

@@ -7,9 +7,11 @@
 
 use super::{CatalogResult, Need};
 use crate::declaration::requirement::Resolution;
+use crate::graph::FileGraph;
 use kedge_artifact::package::{Package, PackageKind};
+use kedge_artifact::project::Override;
 use serde::{Deserialize, Serialize};
-use std::collections::{HashMap, HashSet};
+use std::collections::HashSet;
 
 /// Remark code for a file with too many dependency edges. Reachability is then unknown.
 pub(super) const DEPENDENCIES_CUT: &str = "dependencies_cut";
@@ -35,13 +37,33 @@ impl DirectDependency {
     }
 
     /// Refers to any locked version of a name.
-    pub(super) fn named(kind: PackageKind, name: impl Into<String>, development: bool) -> Self {
+    pub fn named(kind: PackageKind, name: impl Into<String>, development: bool) -> Self {
         Self { kind, any_of: vec![name.into()], version: String::new(), development }
     }
 }
 
-/// A file's data for classifying development dependencies. Stored separately because most files
-/// have none.
+/// A direct dependency that a lock file records, together with the package that meets it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LockedRoot {
+    /// The directory of the workspace member, relative to the project. Empty for the project itself.
+    pub member: String,
+    /// Index into [`CatalogResult::packages`].
+    pub package: u32,
+    /// Empty if the file does not record it.
+    pub range: String,
+    pub development: bool,
+}
+
+/// The range with which one package of a file needs another. Both are indexes into
+/// [`CatalogResult::packages`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EdgeRange {
+    pub from: u32,
+    pub to: u32,
+    pub range: String,
+}
+
+/// A file's data for the graph of its project. Stored separately because most files have none.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Purpose {
     /// Direct dependencies. They come from the manifest, or from a lock file that does not record
@@ -61,6 +83,9 @@ pub struct Purpose {
     /// Set by lock files.
     #[serde(default)]
     pub resolution: Resolution,
+    pub roots: Vec<LockedRoot>,
+    pub ranges: Vec<EdgeRange>,
+    pub overrides: Vec<Override>,
 }
 
 fn has_all_edges(found: &CatalogResult) -> bool {
@@ -94,6 +119,17 @@ pub(super) fn mark(mut found: CatalogResult, direct: &[DirectDependency]) -> Cat
     found
 }
 
+/// Marks the development-only packages, from the roots that the file records.
+pub(super) fn mark_by_roots(found: CatalogResult) -> CatalogResult {
+    let roots = found.purpose.iter().flat_map(|purpose| &purpose.roots);
+    let direct = roots.filter_map(|root| {
+        Some(DirectDependency::of(found.packages.get(root.package as usize)?, root.development))
+    });
+
+    let direct: Vec<DirectDependency> = direct.collect();
+    mark(found, &direct)
+}
+
 /// Returns the indexes of a lock file's development-only packages. `projects` are the packages
 /// whose manifests contributed to `direct`. The dependency edges of these projects are ignored,
 /// because the lock file does not record which of the edges are needed at runtime.
@@ -106,7 +142,7 @@ pub fn development_only(
     if !direct.iter().any(|one| one.development) {
         return Vec::new();
     }
-    let graph = Graph::of(found, projects);
+    let graph = FileGraph::of(found, projects);
     // Cargo locks every direct dependency. If a dependency is not found in the lock file, it is
     // locked under an unknown name.
     let is_lost =
@@ -132,76 +168,6 @@ pub fn development_only(
     let mut only: Vec<usize> = developing.difference(&running).copied().collect();
     only.sort_unstable();
     only
-}
-
-/// Kind, name and version. An empty version matches all versions.
-type Name<'a> = (PackageKind, &'a str, &'a str);
-
-/// One file's packages, indexed by every name that can refer to them, and their dependencies.
-struct Graph<'a> {
-    named: HashMap<Name<'a>, Vec<usize>>,
-    needs: HashMap<usize, Vec<Name<'a>>>,
-}
-
-impl<'a> Graph<'a> {
-    fn of(found: &'a CatalogResult, projects: &HashSet<&str>) -> Self {
-        let mut named: HashMap<Name<'a>, Vec<usize>> = HashMap::new();
-        for (index, package) in found.packages.iter().enumerate() {
-            let (kind, name) = (package.kind, package.name.as_str());
-            for version in HashSet::from(["", package.version.as_str()]) {
-                named.entry((kind, name, version)).or_default().push(index);
-            }
-        }
-        for provided in &found.provides {
-            let index = provided.package as usize;
-            if let Some(package) = found.packages.get(index) {
-                named.entry((package.kind, &provided.name, "")).or_default().push(index);
-            }
-        }
-        let mut needs: HashMap<usize, Vec<Name<'a>>> = HashMap::new();
-        let may_need = found.purpose.iter().flat_map(|purpose| &purpose.may_need);
-        for need in found.needs.iter().chain(may_need) {
-            let from = found.packages.get(need.from as usize);
-            if from.is_none_or(|package| projects.contains(package.name.as_str())) {
-                continue;
-            }
-            let names = need.any_of.iter().map(|name| (need.kind, name.as_str(), &*need.version));
-            needs.entry(need.from as usize).or_default().extend(names);
-        }
-        Self { named, needs }
-    }
-
-    /// Returns the key under which a direct dependency is locked, falling back to any version.
-    fn name<'b>(&self, dependency: &'b DirectDependency) -> Option<Name<'b>> {
-        let names = dependency.any_of.iter().flat_map(|name| {
-            [dependency.version.as_str(), ""]
-                .map(|version| (dependency.kind, name.as_str(), version))
-        });
-        names.into_iter().find(|name| self.named.contains_key(name))
-    }
-
-    /// Returns the packages that some package depends on.
-    fn needed(&self) -> HashSet<usize> {
-        let names: HashSet<&Name<'a>> = self.needs.values().flatten().collect();
-        names.into_iter().filter_map(|name| self.named.get(name)).flatten().copied().collect()
-    }
-
-    /// Returns the packages with these names and their transitive dependencies. Each name is looked
-    /// up once.
-    fn reached<'b>(&'b self, mut names: Vec<Name<'b>>) -> HashSet<usize> {
-        let (mut seen, mut reached) = (HashSet::new(), HashSet::new());
-        while let Some(name) = names.pop() {
-            if !seen.insert(name) {
-                continue;
-            }
-            for index in self.named.get(&name).into_iter().flatten() {
-                if reached.insert(*index) {
-                    names.extend(self.needs.get(index).into_iter().flatten());
-                }
-            }
-        }
-        reached
-    }
 }
 
 #[cfg(test)]

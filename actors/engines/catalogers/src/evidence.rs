@@ -89,10 +89,10 @@ const fn other(role: Role, patterns: &'static [&'static str], remedy: &'static s
 
 const SCAN_AN_SBOM: &str = "scan an SBOM made by the project's build tool";
 /// The plugin's version in Maven 3.8 fails if one module depends on another that is not installed.
-const RESOLVE_MAVEN: &str =
-    "run `mvn org.apache.maven.plugins:maven-dependency-plugin:3.8.1:tree` and scan again";
+const RESOLVE_MAVEN: &str = "add --fetch-poms or --run-build-tools, or run \
+    `mvn org.apache.maven.plugins:maven-dependency-plugin:3.8.1:tree` and scan again";
 
-const LOCK_GRADLE: &str = "run `gradle --write-verification-metadata sha256 help`, or lock the dependencies of each project";
+const LOCK_GRADLE: &str = "add --run-build-tools, run `gradle --write-verification-metadata sha256 help`, or lock the dependencies of each project";
 
 /// All kinds of evidence. The first row that matches a path wins.
 #[rustfmt::skip]
@@ -146,7 +146,7 @@ pub static EVIDENCE: &[Evidence] = {
         lock(K::Composer, &["composer.lock"]),
 
         manifest(K::Nuget, Beside, &["*.csproj", "*.fsproj", "*.vbproj"],
-            "run `dotnet restore --use-lock-file`"),
+            "add --run-build-tools, or run `dotnet restore --use-lock-file`"),
         lock(K::Nuget, &["packages*.lock.json", "obj/project.assets.json", "packages.config"]),
         manifest(K::Nuget, Beside, &["paket.dependencies"], "run `dotnet restore` and scan again"),
         unsupported_lock(K::Nuget, &["paket.lock"], "run `dotnet restore` and scan again"),

@@ -15,7 +15,7 @@ pub(super) const CATALOGER: Cataloger = Cataloger {
     name: "gemfile-lock",
     about: "Ruby gems locked by Bundler: Gemfile.lock, Gemfile.next.lock, gems.locked",
     reads: Reads::Declared,
-    version: 2,
+    version: 3,
     endings: &["gemfile.lock", "gemfile.next.lock", "gems.locked"],
     wants,
     catalog,
@@ -43,7 +43,7 @@ fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
     let mut lock = Listing::of(file.path);
     let mut section = Section::default();
     let mut by_name: HashMap<&str, u32> = HashMap::new();
-    let mut edges: Vec<(u32, &str)> = Vec::new();
+    let mut edges: Vec<(u32, &str, &str)> = Vec::new();
     // Direct dependencies. Their groups are only in the `Gemfile`.
     let mut direct = Vec::new();
     let mut current = None;
@@ -72,7 +72,9 @@ fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
             2 => section.field(body),
             6 if section.in_specs => {
                 let name = body.split(' ').next().unwrap_or(body).trim_end_matches('!');
-                edges.extend(current.map(|(index, _)| (index, name)));
+                let range =
+                    body.split_once('(').map_or("", |(_, range)| range.trim_end_matches(')'));
+                edges.extend(current.map(|(index, _)| (index, name, range)));
             }
             _ => {}
         }
@@ -84,9 +86,9 @@ fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
             "lock file has no GEM, GIT, PATH or DEPENDENCIES section",
         );
     }
-    for (from, name) in edges {
+    for (from, name, range) in edges {
         if let Some(to) = by_name.get(name) {
-            lock.need(from, *to);
+            lock.need_within(from, *to, range);
         }
     }
     let manifest = if file_name(file.path) == "gems.locked" { "gems.rb" } else { "Gemfile" };

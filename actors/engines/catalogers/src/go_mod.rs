@@ -15,7 +15,7 @@ pub(super) const CATALOGER: Cataloger = Cataloger {
     name: "go-mod",
     about: "required Go modules: go.mod",
     reads: Reads::Declared,
-    version: 1,
+    version: 2,
     endings: &["go.mod"],
     wants,
     catalog,
@@ -32,6 +32,8 @@ fn wants(path: &str, _mode: u32, _size: u64) -> Want {
 #[derive(Default)]
 struct Directives<'a> {
     require: Vec<(&'a str, &'a str)>,
+    /// The paths of the requirements that the main module does not import.
+    indirect: HashSet<&'a str>,
     exclude: HashSet<(&'a str, &'a str)>,
     /// Keyed by path and version; an empty version matches all. A directory replacement has no
     /// version.
@@ -58,6 +60,7 @@ fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
             lock.without_version(PackageKind::Go, path);
             continue;
         }
+        let is_direct = !directives.indirect.contains(path);
         let replaced = directives.replace.get(&(*path, *version));
         let replaced = replaced.or_else(|| directives.replace.get(&(*path, "")));
         let (path, version) = replaced.copied().unwrap_or((path, version));
@@ -69,7 +72,11 @@ fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
             continue;
         }
         match listed(path, version) {
-            Some(package) => lock.put(package),
+            Some(package) => {
+                if let Some(index) = lock.add(package).filter(|_| is_direct) {
+                    lock.root("", index, "", false);
+                }
+            }
             None => lock.degraded(
                 "go_mod_line_malformed",
                 format_args!("invalid path or version for module {path:?}"),
@@ -83,7 +90,8 @@ fn directives(content: &str) -> Directives<'_> {
     let mut found = Directives::default();
     let mut block: Option<&str> = None;
     for line in content.lines() {
-        let line = line.split("//").next().unwrap_or(line).trim();
+        let (line, comment) = line.split_once("//").unwrap_or((line, ""));
+        let line = line.trim();
         let mut words = line.split_ascii_whitespace().map(unquoted);
         let verb = match block {
             _ if line.is_empty() => continue,
@@ -98,6 +106,9 @@ fn directives(content: &str) -> Directives<'_> {
         if block.is_none() && rest == ["("] {
             block = Some(verb);
             continue;
+        }
+        if verb == "require" && comment.split(';').next().map(str::trim) == Some("indirect") {
+            found.indirect.extend(rest.first());
         }
         if !found.take(verb, &rest) {
             found.odd.get_or_insert(line);

@@ -40,11 +40,13 @@ pub mod distro;
 mod dotnet;
 mod dpkg;
 pub mod evidence;
+mod fingerprint;
 mod gem;
 mod gemfile;
 mod gguf;
 mod github_actions;
 mod go_mod;
+pub mod graph;
 mod haskell;
 mod hex;
 pub mod java;
@@ -93,6 +95,7 @@ pub mod yaml;
 pub use java::skim::{Contents, Skim};
 pub use marks::may_be_metadata;
 pub use package_files::is_package_file;
+pub use places::{has_secret_url, without_user};
 pub use selection::{BINARY, BINARY_ABOUT, Choice, Selection, SelectionError};
 
 use crate::declaration::Declaration;
@@ -101,6 +104,7 @@ use crate::limits::{NEED_BYTES_MAX, NEEDS_MAX, OWNED_FILE_BYTES, PATH_BYTES_MAX}
 use kedge_artifact::distro::Distro;
 use kedge_artifact::package::{Package, PackageKind};
 use kedge_artifact::problem::Problem;
+use kedge_artifact::project::Fingerprint;
 use serde::{Deserialize, Serialize};
 
 /// A file read from a layer.
@@ -138,8 +142,10 @@ pub struct CatalogResult {
     /// Declared dependencies. They are used only if no other file, such as a lock file, covers this
     /// file; see [`evidence`].
     pub declaration: Option<Box<Declaration>>,
-    /// Data for separating development dependencies from runtime dependencies.
+    /// Data for the graph of a project.
     pub purpose: Option<Box<Purpose>>,
+    /// Set for a manifest, and for a file that is an input of manifests.
+    pub fingerprint: Option<Box<Fingerprint>>,
     /// True for an ELF program, as opposed to a shared library or a script.
     pub is_executable: bool,
 }
@@ -426,11 +432,12 @@ pub struct Group {
     /// Name of the cataloger.
     pub name: &'static str,
     pub catalog_all: CatalogAll,
-    /// Returns the paths of other files, of any name, that a file refers to.
+    /// Returns the paths of other files, of any name, that a file refers to. `DIRECTORY/**ENDING`
+    /// stands for all files with that ending below a directory.
     pub includes: fn(file: CatalogerInput<'_>) -> Vec<String>,
 }
 
-pub const GROUPS: [Group; 3] = [
+pub const GROUPS: [Group; 4] = [
     Group {
         name: java::pom::CATALOGER.name,
         catalog_all: java::pom::catalog_all,
@@ -439,7 +446,12 @@ pub const GROUPS: [Group; 3] = [
     Group {
         name: dotnet::props::CATALOGER.name,
         catalog_all: |files, _| dotnet::props::catalog_all(files),
-        includes: |_| Vec::new(),
+        includes: fingerprint::msbuild::includes,
+    },
+    Group {
+        name: manifest::CATALOGER.name,
+        catalog_all: |files, _| manifest::catalog_all(files),
+        includes: fingerprint::scripts::includes,
     },
     Group {
         name: python::requirements::CATALOGER.name,
@@ -468,4 +480,4 @@ pub fn version() -> String {
 }
 
 /// Incremented when a change to layer reading or to the squash changes the output.
-pub const FACTS_VERSION: u32 = 13;
+pub const FACTS_VERSION: u32 = 14;

@@ -12,7 +12,7 @@ use crate::evidence::{self, Match, Role, is_in_installed_package};
 use crate::limits::MANIFEST_BYTES_MAX;
 use crate::listing::{self, json};
 use crate::places::file_name;
-use crate::{CatalogResult, Cataloger, CatalogerInput, Reads, Want, declaration};
+use crate::{CatalogResult, Cataloger, CatalogerInput, Reads, Want, declaration, fingerprint};
 use kedge_artifact::package::PackageKind;
 use kedge_sbom::development::is_group;
 use std::borrow::Cow;
@@ -22,7 +22,7 @@ pub(crate) const CATALOGER: Cataloger = Cataloger {
     name: "manifest",
     about: "project manifests such as Cargo.toml, Gemfile, pyproject.toml, build.gradle, composer.json",
     reads: Reads::Declared,
-    version: 2,
+    version: 3,
     endings: &[
         ".toml",
         "gemfile",
@@ -47,6 +47,8 @@ pub(crate) const CATALOGER: Cataloger = Cataloger {
         "cpanfile",
         ".gemspec",
         "paket.dependencies",
+        "gradle.properties",
+        "pnpm-workspace.yaml",
     ],
     wants,
     catalog,
@@ -62,12 +64,37 @@ fn wants(path: &str, _mode: u32, _size: u64) -> Want {
     let has_own = matches!(file_name(path), "package.json" | "pom.xml" | "setup.py" | "setup.cfg")
         || path.ends_with("proj");
     match !has_own
-        && evidence::find(path).is_some_and(is_manifest)
+        && (evidence::find(path).is_some_and(is_manifest)
+            || file_name(path) == "pnpm-workspace.yaml")
         && !is_in_installed_package(path)
     {
         true => Want::Whole { bytes_max: MANIFEST_BYTES_MAX },
         false => Want::No,
     }
+}
+
+/// Reads the manifests of a tree. The files of a Gradle or sbt build get a common fingerprint, which also covers
+/// the files that they include.
+pub(crate) fn catalog_all(files: &[CatalogerInput<'_>]) -> Vec<CatalogResult> {
+    let is_manifest = |file: &CatalogerInput<'_>| wants(file.path, 0, 0) != Want::No;
+    let is_of_build = |file: &CatalogerInput<'_>| {
+        !is_manifest(file) || fingerprint::scripts::is_script(file.path)
+    };
+    let of_build = fingerprint::scripts::of_build(files.iter().copied().filter(is_of_build));
+
+    let read = |file: &CatalogerInput<'_>| {
+        if !is_manifest(file) {
+            return CatalogResult::default();
+        }
+
+        let found = CATALOGER.read(file.path, file.bytes);
+        if is_of_build(file) {
+            CatalogResult { fingerprint: of_build.clone(), ..found }
+        } else {
+            found
+        }
+    };
+    files.iter().map(read).collect()
 }
 
 fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
@@ -81,6 +108,7 @@ fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
             cargo(&manifest)
         }
         "pyproject.toml" => python(&toml()),
+        "composer.json" => composer(&json::text(file.bytes)),
         "mix.exs" => mix(&json::text(file.bytes)),
         "Gemfile" | "gems.rb" => bundler(&json::text(file.bytes)),
         _ => Vec::new(),
@@ -89,7 +117,8 @@ fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
     let declaration = declaration::of(file, &asked).into_field();
     let purpose = Purpose { asked, project, ..Purpose::default() };
     let purpose = (purpose != Purpose::default()).then(|| Box::new(purpose));
-    CatalogResult { purpose, declaration, ..CatalogResult::default() }
+    let fingerprint = fingerprint::of_manifest(file);
+    CatalogResult { purpose, declaration, fingerprint, ..CatalogResult::default() }
 }
 
 /// Reads `[dependencies]` and related tables, including platform-specific ones.
@@ -105,6 +134,19 @@ fn cargo(manifest: &Table) -> Vec<DirectDependency> {
                 let name = wanted.get("package").and_then(Value::as_str).unwrap_or(name);
                 asked.push(DirectDependency::named(PackageKind::Rust, name, development));
             }
+        }
+    }
+    asked
+}
+
+fn composer(text: &str) -> Vec<DirectDependency> {
+    let manifest: serde_json::Value = serde_json::from_str(text).unwrap_or_default();
+
+    let mut asked = Vec::new();
+    for (list, development) in [("require", false), ("require-dev", true)] {
+        for (name, _) in manifest[list].as_object().into_iter().flatten() {
+            let name = crate::text::cut(&name.to_ascii_lowercase());
+            asked.push(DirectDependency::named(PackageKind::Composer, name, development));
         }
     }
     asked

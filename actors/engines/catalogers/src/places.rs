@@ -2,6 +2,9 @@
 
 use super::text::is_token;
 
+/// Bytes of a URL that are searched for credentials. Signed URLs have up to about 2,000.
+const URL_BYTES_MAX: usize = 4096;
+
 /// Builds `git+<url>@<revision>`, the SPDX download location format that purl-spec requires for
 /// `vcs_url`.
 pub(super) fn vcs_url(url: &str, revision: &str) -> String {
@@ -13,14 +16,43 @@ pub(super) fn vcs_url(url: &str, revision: &str) -> String {
     format!("{tool}{url}@{revision}")
 }
 
-/// Removes the user and password from a URL, because they often contain tokens.
-pub(super) fn without_user(url: &str) -> String {
+/// Parts of the names of query parameters that carry credentials.
+const SECRET_PARAMETERS: [&str; 7] =
+    ["token", "key", "secret", "sig", "auth", "pass", "credential"];
+
+/// Removes the user, the password and secret query parameters from a URL. Other text may precede the URL.
+#[must_use]
+pub fn without_user(url: &str) -> String {
     let Some((scheme, rest)) = url.split_once("://") else { return url.to_owned() };
     let end = rest.find(['/', '?', '#']).unwrap_or(rest.len());
-    match rest[..end].rfind('@') {
-        Some(at) => format!("{scheme}://{}", &rest[at + 1..]),
-        None => url.to_owned(),
-    }
+    let rest = rest[..end].rfind('@').map_or(rest, |at| &rest[at + 1..]);
+
+    let (rest, fragment) = rest.split_at(rest.find('#').unwrap_or(rest.len()));
+    let Some((address, query)) = rest.split_once('?') else {
+        return format!("{scheme}://{rest}{fragment}");
+    };
+
+    let is_secret = |parameter: &&str| {
+        let name = parameter.split('=').next().unwrap_or_default().to_ascii_lowercase();
+        SECRET_PARAMETERS.iter().any(|part| name.contains(part))
+    };
+    let parameters: Vec<&str> = query.split('&').filter(|it| !is_secret(it)).collect();
+    let mark = if parameters.is_empty() { "" } else { "?" };
+    format!("{scheme}://{address}{mark}{}{fragment}", parameters.join("&"))
+}
+
+/// Returns true if a text has a URL that may contain credentials.
+#[must_use]
+pub fn has_secret_url(bytes: &[u8]) -> bool {
+    memchr::memmem::find_iter(bytes, b"://").any(|at| {
+        let rest = &bytes[at..bytes.len().min(at + URL_BYTES_MAX)];
+        let is_end = |byte: &u8| byte.is_ascii_whitespace() || b"\"'<>".contains(byte);
+        let url = rest.split(is_end).next().unwrap_or_default();
+
+        // `git` is the user of nearly every SSH URL.
+        let url = String::from_utf8_lossy(url);
+        url.contains(['@', '?']) && !url.starts_with("://git@") && without_user(&url) != url
+    })
 }
 
 /// Yields the components of a path, last first.

@@ -129,8 +129,17 @@ pub(crate) fn of_found(found: &CatalogResult) -> usize {
                 .sum::<usize>()
             + 2 * declaration.pinned.iter().map(of_package).sum::<usize>()
     });
+    let graph = purpose.map_or(0, |purpose| {
+        let roots = purpose.roots.iter().map(|root| text(&root.member) + text(&root.range));
+        let ranges = purpose.ranges.iter().map(|edge| text(&edge.range));
+        let overrides =
+            purpose.overrides.iter().flat_map(|it| it.keys.iter().chain([&it.name, &it.range]));
+        roots.chain(ranges).chain(overrides.map(|it| text(it))).sum()
+    });
+
     // The squash works on copies of the packages.
     FOUND_BYTES
+        + graph
         + declared
         + 2 * packages
         + owned.sum::<usize>()

@@ -8,6 +8,7 @@ use crate::locks::{Locks, Project, project_of, upward};
 use crate::merged::Sighting;
 use crate::stack::Place;
 use crate::tree::Squash;
+use crate::uncovered;
 use kedge_artifact::distro::Distro;
 use kedge_artifact::image::{FileKind, Platform};
 use kedge_artifact::package::{Package, PackageKind};
@@ -20,7 +21,7 @@ use kedge_catalogers::{
     CatalogResult, DEVELOPMENT_NOT_READ, DEVELOPMENT_VERSION_NOT_EXACT, SelectedReader,
     VERSION_NOT_EXACT,
 };
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 
 const DATABASE_NOT_READ: &str = "package_database_not_read";
 pub(crate) const OS_NOT_SUPPORTED: &str = "os_not_supported";
@@ -44,6 +45,10 @@ impl Item<'_> {
         &self.path[..self.root_bytes]
     }
 
+    fn project(&self, kind: PackageKind) -> Project<'_> {
+        Project { kind, root: self.root(), is_member: !self.is_independent }
+    }
+
     fn declaration(&self) -> Option<&Declaration> {
         self.found?.declaration.as_deref()
     }
@@ -57,6 +62,10 @@ impl Item<'_> {
             "" => cause.to_owned(),
             remedy => format!("{cause}; {remedy}"),
         };
+        self.leftover_with(code, is_gap, message)
+    }
+
+    fn leftover_with(&self, code: &'static str, is_gap: bool, message: String) -> Option<Leftover> {
         let path = self.path.clone();
         Some(match is_gap && evidence::is_for_development(&path) {
             true => Leftover { path, code: DEVELOPMENT_NOT_READ, message, is_gap: false },
@@ -85,14 +94,23 @@ impl Leftover {
 #[derive(Default)]
 struct Cover<'i> {
     locks: Locks,
-    /// Kind and directory of the lock files that were read.
-    read_locks: HashSet<(PackageKind, &'i str)>,
+    /// The name of a lock file that was read, by its kind and directory.
+    read_locks: HashMap<(PackageKind, &'i str), &'i str>,
     /// Directories with a `*.deps.json`.
     assembly_lists: HashSet<&'i str>,
     /// Directories with a Plug'n'Play registry that was read.
     loaders: HashSet<&'i str>,
     /// The target is a project's source tree, not an image or a root file system.
     is_project: bool,
+}
+
+impl<'i> Cover<'i> {
+    /// Returns the name of the project's lock file. The member of an npm workspace uses that of the workspace.
+    fn lock_name(&self, project: &Project<'_>) -> Option<&'i str> {
+        let is_shared = project.kind == PackageKind::Npm && project.is_member;
+        let mut directories = upward(project.root).filter(|at| is_shared || *at == project.root);
+        directories.find_map(|at| self.read_locks.get(&(project.kind, at)).copied())
+    }
 }
 
 impl<'a> Squash<'a> {
@@ -116,7 +134,9 @@ impl<'a> Squash<'a> {
             leftovers.extend(leftover);
             let declared = item.declaration().filter(|_| is_declaration_used);
             let pinned = declared.iter().flat_map(|declaration| &declaration.pinned);
-            for package in pinned.filter(|it| !cover.locks.is_listed_in(item.root(), it)) {
+            for package in
+                pinned.filter(|it| !cover.locks.is_listed_for(&item.project(it.kind), it))
+            {
                 let development =
                     package.development || is_project && evidence::is_for_development(&item.path);
                 let package = Package { development, ..package.clone() };
@@ -239,7 +259,9 @@ impl<'a> Squash<'a> {
                     if let Some(found) = item.found {
                         cover.locks.add_names(kind, item.root(), found);
                     }
-                    cover.read_locks.extend(item.is_read.then_some((kind, item.root())));
+                    cover
+                        .read_locks
+                        .extend(item.is_read.then_some(((kind, item.root()), split(&item.path).1)));
                     if item.path.ends_with("verification-metadata.xml") {
                         cover.locks.add_lock_of_tree(kind, item.root());
                     }
@@ -393,26 +415,6 @@ fn is_unsupported(os: &str) -> bool {
     matches!(os, "freebsd" | "netbsd" | "openbsd" | "solaris" | "illumos" | "darwin")
 }
 
-/// Explains why no lock file covers a manifest.
-fn why_uncovered(
-    project: &Project<'_>,
-    declaration: Option<&Declaration>,
-    cover: &Cover<'_>,
-) -> String {
-    let stale = declaration.and_then(|it| cover.locks.first_stale(project, it));
-    if stale.is_none() && !cover.read_locks.contains(&(project.kind, project.root)) {
-        let cause = "no lock file lists the dependencies of this manifest, so only dependencies \
-                     with exact versions were checked";
-        return cause.to_owned();
-    }
-
-    let example = stale.map(|name| format!(" ({name})")).unwrap_or_default();
-    format!(
-        "the lock file is out of date{example}, so new dependencies were checked only if they have \
-         exact versions"
-    )
-}
-
 /// Returns the leftover of an item, if any, and whether its declared packages are used.
 fn outcome(item: &Item<'_>, cover: &Cover<'_>) -> (Option<Leftover>, bool) {
     let is_project = cover.is_project;
@@ -421,14 +423,17 @@ fn outcome(item: &Item<'_>, cover: &Cover<'_>) -> (Option<Leftover>, bool) {
             let declaration = item.declaration();
             let needs = declaration.is_some_and(Declaration::has_run_time_dependencies);
             let has_any = needs || declaration.is_some_and(|it| it.has_development);
-            let project = Project { kind, root: item.root(), is_member: !item.is_independent };
+            let project = item.project(kind);
             if item.is_read && !has_any || cover.locks.cover(&project, place, declaration) {
                 return (None, false);
             }
-            let cause = why_uncovered(&project, declaration, cover);
+
+            let lock_name = cover.lock_name(&project);
+            let stale = declaration.and_then(|it| cover.locks.first_stale(&project, it));
+            let message = uncovered::message(lock_name, stale, item.evidence.remedy);
             let code =
                 if is_project && !needs { DEVELOPMENT_NOT_READ } else { "lock_file_missing" };
-            return (item.leftover(code, is_project && needs, &cause), is_project);
+            return (item.leftover_with(code, is_project && needs, message), is_project);
         }
         Role::Assembly => {
             let is_listed = upward(split(&item.path).0).any(|at| cover.assembly_lists.contains(at));
@@ -448,14 +453,16 @@ fn outcome(item: &Item<'_>, cover: &Cover<'_>) -> (Option<Leftover>, bool) {
             return (leftover, true);
         }
         Role::PackageLoader if cover.loaders.contains(item.root()) => None,
-        Role::PackageLoader if cover.read_locks.contains(&(PackageKind::Npm, item.root())) => None,
+        Role::PackageLoader if cover.read_locks.contains_key(&(PackageKind::Npm, item.root())) => {
+            None
+        }
         Role::PackageLoader => item.leftover(
             "lock_file_not_read",
             true,
             "the package list of Yarn Plug'n'Play was not read",
         ),
         _ if item.is_read || item.has_packages() => None,
-        Role::LockFile(kind) if cover.read_locks.contains(&(kind, item.root())) => None,
+        Role::LockFile(kind) if cover.read_locks.contains_key(&(kind, item.root())) => None,
         Role::LockFile(_) if item.evidence.remedy.is_empty() => {
             let cause = "the cataloger for this lock file is disabled, which is the default for images; \
                  add `--catalogers +declared`";

@@ -101,6 +101,11 @@ pub(crate) fn project_of(path: &str) -> &str {
     })
 }
 
+/// Returns the directory of the project that a manifest or list belongs to.
+pub(crate) fn directory_of(path: &str) -> &str {
+    evidence::find(path).map_or_else(|| project_of(path), |found| found.root)
+}
+
 /// `v1.2.0` and `1.2` are the same version.
 fn is_same_version(a: &str, b: &str) -> bool {
     let [a, b] = [a, b].map(|version| version.trim_start_matches('v').trim_end_matches(".0"));
@@ -140,7 +145,8 @@ impl Locks {
                 Some(Role::LockFile(_)) => Listing::LockFile,
                 Some(_) | None => Listing::Other,
             };
-            let project = project_of(path);
+            let project =
+                if listing == Listing::LockFile { directory_of(path) } else { project_of(path) };
             for Sighting { package, .. } in of_file {
                 if package.kind == PackageKind::Python
                     && listing != Listing::LockFile
@@ -194,11 +200,22 @@ impl Locks {
         }
     }
 
-    /// Returns true if the project in `root` itself locks or installs the package.
-    pub(crate) fn is_listed_in(&self, root: &str, package: &Package) -> bool {
-        let listed = self.packages.get(&(package.kind, root.to_owned(), normalized(&package.name)));
-        let pin = Some(package.version.as_str());
-        listed.into_iter().flatten().any(|it| package.development || it.serves(package.kind, pin))
+    /// Returns true if the project itself locks or installs the package, or its workspace locks that version.
+    pub(crate) fn is_listed_for(&self, project: &Project<'_>, package: &Package) -> bool {
+        let listed = |directory: &str| {
+            self.packages
+                .get(&(package.kind, directory.to_owned(), normalized(&package.name)))
+                .into_iter()
+                .flatten()
+        };
+        let serves =
+            |it: &Listed| package.development || it.serves(package.kind, Some(&package.version));
+
+        let workspaces =
+            upward(project.root).filter(|_| project.is_member && project.kind == PackageKind::Npm);
+        let mut shared = workspaces.flat_map(listed).filter(|it| it.listing == Listing::LockFile);
+        listed(project.root).any(serves)
+            || shared.any(|it| serves(it) && it.version == package.version)
     }
 
     /// Returns true if the package is locked or installed for the project. A package from a parent
@@ -259,7 +276,11 @@ impl Locks {
             return is_in_place || is_locked_above;
         };
         if declaration.is_partial {
-            return kind == PackageKind::Python && self.with_requirements.contains(root);
+            // uv asks the build backend of each member for its dependencies.
+            let is_in_workspace = |directory| self.is_in_workspace(kind, directory, declaration);
+            return kind == PackageKind::Python
+                && (self.with_requirements.contains(root)
+                    || self.lock_directory(project, declaration).is_some_and(is_in_workspace));
         }
         let pins: HashMap<&str, &str> =
             declaration.pinned.iter().map(|it| (it.name.as_str(), it.version.as_str())).collect();

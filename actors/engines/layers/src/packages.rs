@@ -4,6 +4,7 @@
 use super::tree::Squash;
 use crate::databases::Databases;
 use crate::executables;
+use crate::graphs::Lists;
 use crate::history::History;
 use crate::installations::{Installations, home_of};
 use crate::limits::PACKAGES_PER_LAYER_MAX;
@@ -21,17 +22,18 @@ use kedge_artifact::image::FileKind;
 use kedge_artifact::package::{LICENSES_MAX, LOCATIONS_MAX};
 use kedge_artifact::package::{Location, Package, PackageId, PackageKind};
 use kedge_artifact::problem::Problem;
+use kedge_artifact::project::Project;
 use kedge_artifact::sbom::Relationship;
 use kedge_catalogers::{SelectedReader, chisel, is_package_file, jvm, nix, sbom_file};
 use std::collections::BTreeMap;
 
 impl<'a> Squash<'a> {
-    /// Returns the packages and their relationships. Incomplete if `going_on` returns false.
+    /// Returns the packages, their relationships and the projects. Incomplete if `going_on` returns false.
     pub(super) fn packages(
         &mut self,
         distro: Option<&Distro>,
         going_on: &dyn Fn() -> bool,
-    ) -> (Vec<Package>, Vec<Relationship>) {
+    ) -> (Vec<Package>, Vec<Relationship>, Vec<Project>) {
         let databases = Databases::of(&self.stack);
         let (os, mut others, mut files) = self.sightings(&databases);
         self.remove_locked_modules(&mut others);
@@ -85,10 +87,16 @@ impl<'a> Squash<'a> {
         self.report(leftovers);
         package_notes::remove_composed(&mut others);
         package_notes::remove_installed(&mut others, &merged, &owners);
+
+        let mut lists = Lists::default();
         for sighting in others {
             let owner = owner_of(&merged, &sighting, owners.get(&sighting.path));
-            join(&mut merged, &mut files, sighting, owner);
+            let listed =
+                self.is_directory.then(|| lists.entry(&sighting, self.catalogers)).flatten();
+            let id = join(&mut merged, &mut files, sighting, owner);
+            lists.add(listed, id);
         }
+        let projects = if self.is_directory { self.projects(&lists, &files) } else { Vec::new() };
 
         if let Some(windows) = self.account_for_windows() {
             add(&mut merged, windows, None);
@@ -102,7 +110,7 @@ impl<'a> Squash<'a> {
         packages.sort_by(|a, b| {
             (a.kind, &a.name, &a.version, &a.id).cmp(&(b.kind, &b.name, &b.version, &b.id))
         });
-        (packages, relationships)
+        (packages, relationships, projects)
     }
 
     fn relationships(
@@ -315,9 +323,10 @@ fn join(
     files: &mut [PackageFile<'_>],
     sighting: Sighting,
     owner: Option<PackageId>,
-) {
+) -> PackageId {
     let id = add(merged, sighting.package, owner);
     if let Some((file, row)) = sighting.origin {
-        files[file].ids[row] = Some(id);
+        files[file].ids[row] = Some(id.clone());
     }
+    id
 }

@@ -5,7 +5,7 @@ use kedge_artifact::digest::Digest;
 use kedge_artifact::image::FileKind;
 use kedge_catalogers::java::pom::LocalRepository;
 use kedge_catalogers::limits::MANIFEST_BYTES_MAX;
-use kedge_catalogers::{CatalogResult, Cataloger, CatalogerInput, GROUPS};
+use kedge_catalogers::{CatalogResult, Cataloger, CatalogerInput, GROUPS, evidence};
 use std::collections::{HashMap, HashSet};
 
 /// A buffered project file.
@@ -61,13 +61,26 @@ impl Projects {
             return Vec::new();
         }
         let known: HashSet<u32> = self.files.iter().map(|file| file.row).collect();
+        let mut patterns: HashMap<&str, Vec<(&str, usize)>> = HashMap::new();
+        for (path, group) in &groups {
+            if let Some((directory, ending)) = path.split_once("**") {
+                patterns.entry(directory).or_default().push((ending, *group));
+            }
+        }
+
+        let by_pattern = |path: &str| {
+            let directories = path.match_indices('/').map(|(at, _)| &path[..=at]).chain([""]);
+            let mut endings = directories.filter_map(|it| patterns.get(it)).flatten();
+            let (_, group) = endings.find(|(ending, _)| path.ends_with(ending))?;
+            (!evidence::is_in_installed_package(path)).then_some(*group)
+        };
         let includes = entries.iter().zip(0..).filter_map(|(entry, row)| {
-            let (path, group) = groups.remove_entry(entry.path)?;
+            let group = groups.get(entry.path).copied().or_else(|| by_pattern(entry.path))?;
             let is_readable = entry.kind == FileKind::File && entry.size <= MANIFEST_BYTES_MAX;
-            (is_readable && !known.contains(&row)).then_some(Include {
+            (is_readable && !known.contains(&row)).then(|| Include {
                 group,
                 row,
-                path,
+                path: entry.path.to_owned(),
                 size: entry.size,
             })
         });

@@ -142,7 +142,7 @@ pub fn squash_while(
 
     // The file list and the extras include download caches.
     let downloads = squash.take_downloads();
-    let (packages, relationships) = squash.packages(distro.as_ref(), going_on);
+    let (packages, relationships, projects) = squash.packages(distro.as_ref(), going_on);
     squash.stack.restore(downloads);
 
     going()?;
@@ -167,6 +167,7 @@ pub fn squash_while(
         packages,
         problems: squash.sorted_problems(),
         relationships,
+        projects,
     };
     Ok(Analysis { sbom, files, extras, altered })
 }

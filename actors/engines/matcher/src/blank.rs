@@ -37,5 +37,6 @@ pub fn sbom(distro: Option<Distro>, packages: Vec<Package>) -> Sbom {
         packages,
         problems: Vec::new(),
         relationships: Vec::new(),
+        projects: Vec::new(),
     }
 }

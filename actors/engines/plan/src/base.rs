@@ -240,6 +240,7 @@ fn rebase(image: &Sbom, base: CurrentBase<'_>, candidate: &Sbom) -> (Sbom, usize
         packages,
         problems: own_problems.chain(&candidate.problems).cloned().collect(),
         relationships: [&image.relationships[..], &candidate.relationships[..]].concat(),
+        projects: Vec::new(),
     };
     (sbom, own_os_count)
 }

@@ -6,8 +6,8 @@
 //! `user/repository` as a download.
 
 use crate::limits::VIA_MAX;
-use crate::origin::{Origin, is_application};
-use crate::versions::{inexactness, is_go_toolchain, is_in_series};
+use crate::origin::{Origin, allows, is_application};
+use crate::versions::{inexactness, is_go_toolchain, is_in_series, series_range};
 use kedge_artifact::package::{Package, PackageKind};
 use kedge_artifact::sbom::Sbom;
 use kedge_remedy::StepInstruction;
@@ -43,11 +43,19 @@ fn is_plain_name(kind: PackageKind, name: &str) -> bool {
         name.split_once(':').is_some_and(both)
     } else if let Some(scoped) = name.strip_prefix('@').filter(|_| kind == PackageKind::Npm) {
         scoped.split_once('/').is_some_and(both)
+    } else if kind == PackageKind::Composer {
+        name.split_once('/').is_some_and(both)
     } else if kind == PackageKind::Go {
         is_plain(name, "._-/")
     } else {
         is_plain(name, "._-+")
     }
+}
+
+/// Returns true if a name and a version are safe as arguments of a package manager, and in its files.
+#[must_use]
+pub fn is_plain_package(kind: PackageKind, name: &str, version: &str) -> bool {
+    is_plain_name(kind, name) && is_plain(version, "._-+")
 }
 
 fn has_plain_name(package: &Package) -> bool {
@@ -124,22 +132,50 @@ fn python(upgrades: &[Upgrade<'_>], origin: &Origin) -> Vec<StepInstruction> {
     } else if is_found_in(old, |path| path.ends_with(".txt")) {
         vec![instruction("Requirements file (keep extras and markers; update hashes)", "diff", pin)]
     } else if is_found_in(old, |path| path.ends_with("/uv.lock")) {
-        uv(&format!("'{name}=={to}'"), origin).into_iter().collect()
+        uv(new, origin).into_iter().collect()
     } else if is_found_in(old, |path| path.ends_with("/poetry.lock")) {
-        let command = format!("poetry add --lock '{name}=={to}'");
-        vec![instruction("Poetry (keep the package's extras)", "sh", command)]
+        vec![poetry(new, origin)]
     } else {
         Vec::new()
     }
 }
 
-fn uv(requirement: &str, origin: &Origin) -> Option<StepInstruction> {
+/// Returns a requirement that is an exact version only if the declared one is.
+fn python_requirement(new: &Package, origin: &Origin) -> String {
+    let is_pin = |range: &String| {
+        range.starts_with(|c: char| c == '=' || c.is_ascii_digit()) && !range.contains('*')
+    };
+    let operator = if origin.declared_ranges.iter().any(is_pin) { "==" } else { ">=" };
+    format!("'{}{operator}{}'", new.name, new.version)
+}
+
+/// Returns true if the manifests allow the package. Python's empty range allows every version.
+fn is_declared(new: &Package, origin: &Origin) -> bool {
+    origin.is_certain
+        && origin.declared_ranges.iter().all(|range| range.is_empty() || allows(range, new))
+}
+
+fn poetry(new: &Package, origin: &Origin) -> StepInstruction {
+    if is_declared(new, origin) {
+        return instruction("Poetry", "sh", format!("poetry update --lock {}", new.name));
+    }
+
+    let command = format!("poetry add --lock {}", python_requirement(new, origin));
+    instruction("Poetry (keep the package's extras)", "sh", command)
+}
+
+fn uv(new: &Package, origin: &Origin) -> Option<StepInstruction> {
     let add = |project: &String| {
+        let requirement = python_requirement(new, origin);
         is_plain(project, "._-")
             .then(|| format!("uv add --no-sync --package {project} {requirement}"))
     };
-    let command = match origin.projects.len() {
-        0 => format!("uv lock --upgrade-package {requirement}"),
+    let has_ranges = !origin.declared_ranges.is_empty();
+    let project_count =
+        if has_ranges && is_declared(new, origin) { 0 } else { origin.projects.len() };
+
+    let command = match project_count {
+        0 => format!("uv lock --upgrade-package '{}=={}'", new.name, new.version),
         1 => add(origin.projects.keys().next()?)?,
         // Each `uv add` would fail while another member pins the old version.
         _ => return None,
@@ -167,6 +203,10 @@ fn npm(upgrades: &[Upgrade<'_>], origin: &Origin) -> Vec<StepInstruction> {
     }) {
         return vec![instruction("npm", "sh", format!("npm install --global {name}@{to}"))];
     }
+    if origin.is_within_ranges(new) {
+        return vec![instruction("npm", "sh", format!("npm update {name}"))];
+    }
+
     let Some((indirect, workspaces)) =
         npm_override(upgrades[0], origin).zip(npm_workspaces(origin))
     else {
@@ -180,10 +220,9 @@ fn npm(upgrades: &[Upgrade<'_>], origin: &Origin) -> Vec<StepInstruction> {
         return is_usable.then(|| instruction("npm", "sh", command)).into_iter().collect();
     }
     // After `npm install` alone, a library that needs the old version gets its own copy.
-    let direct = match origin.dependents.is_empty() {
-        true => format!("npm install {name}@{to}{workspaces}"),
-        false => format!("npm install {name}@{to}{workspaces} && {indirect}"),
-    };
+    let install = format!("npm install {name}@{to}{workspaces}");
+    let direct =
+        if origin.dependents.is_empty() { install } else { format!("{install} && {indirect}") };
     match (origin.via.is_empty() && !is_nested, origin.is_certain || is_nested) {
         (true, true) => vec![instruction("npm", "sh", direct)],
         (false, true) => vec![instruction("npm", "sh", indirect)],
@@ -300,8 +339,39 @@ fn npm_workspaces(origin: &Origin) -> Option<String> {
 }
 
 fn npm_override((old, new): Upgrade<'_>, origin: &Origin) -> Option<String> {
-    let (name, from, to) = (&old.name, &old.version, &new.version);
-    let entry = |scope: &str| format!("'overrides{scope}[{name}@{from}]={to}'");
+    let name = &old.name;
+    let update = format!("npm update {name}");
+    if !origin.dependent_ranges.is_empty()
+        && origin.overrides.is_empty()
+        && origin.dependent_ranges.iter().all(|it| allows(it, new))
+    {
+        return Some(update);
+    }
+
+    // An earlier override would still apply, so it is replaced.
+    let range = format!("^{}", new.version);
+    if !origin.overrides.is_empty() {
+        let is_safe = |key: &String| {
+            key.chars().all(|c| c.is_ascii_alphanumeric() || "@/._-^~<>* ".contains(c))
+        };
+        let entries = origin.overrides.iter().map(|entry| {
+            let path: String = entry.keys.iter().skip(1).flat_map(|key| ["[", key, "]"]).collect();
+            entry.keys.iter().all(is_safe).then(|| format!("'overrides{path}={range}'"))
+        });
+        return Some(format!(
+            "npm pkg set {} && {update}",
+            entries.collect::<Option<Vec<_>>>()?.join(" ")
+        ));
+    }
+
+    // A range lets later fixes in. npm compares the override of a direct dependency with its declared range.
+    let is_declared = !origin.projects.is_empty() || !origin.is_certain;
+    let selector = if is_declared || origin.has_direct_sibling {
+        old.version.clone()
+    } else {
+        series_range(&old.version)
+    };
+    let entry = |scope: &str| format!("'overrides{scope}[{name}@{selector}]={range}'");
     let mut entries = vec![entry("")];
     // npm rejects a top-level override that overlaps the range of a direct dependency (EOVERRIDE).
     if origin.has_direct_sibling {
@@ -314,7 +384,7 @@ fn npm_override((old, new): Upgrade<'_>, origin: &Origin) -> Option<String> {
             entries = dependents.iter().map(|it| entry(&format!("[{it}]"))).collect();
         }
     }
-    Some(format!("npm pkg set {} && npm update {name}", entries.join(" ")))
+    Some(format!("npm pkg set {} && {update}", entries.join(" ")))
 }
 
 /// Returns no command: `versions:use-dep-version` succeeds without a change if a parent manages the

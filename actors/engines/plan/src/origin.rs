@@ -5,8 +5,10 @@ use crate::limits::VIA_MAX;
 use crate::places;
 use crate::versions::is_in_series;
 use kedge_artifact::package::{Package, PackageDetails, PackageId, PackageKind};
+use kedge_artifact::project::{Dependency, Override, ProjectIndex};
 use kedge_artifact::provenance::Provenance;
 use kedge_artifact::sbom::{RelationshipKind, Sbom};
+use kedge_version::declared;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 /// Directories into which Python packages copy other projects.
@@ -21,7 +23,9 @@ const PYTHON_PROJECTS: [(&str, &str); 5] = [
     ("zmq", "pyzmq"),
 ];
 
+/// The projects of a directory. For other assets, the relationships between packages stand in for them.
 pub(crate) struct Graph<'a> {
+    projects: ProjectIndex<'a>,
     packages: HashMap<&'a PackageId, &'a Package>,
     dependents: HashMap<&'a PackageId, Vec<&'a PackageId>>,
     /// The versions of each npm package that an application depends on directly.
@@ -59,6 +63,27 @@ pub(crate) struct Origin {
     pub(crate) bundled_in: Option<String>,
     /// True if there is no other copy.
     pub(crate) is_only_bundled: bool,
+    /// The ranges that the user's manifests declare. A range that the project does not record is empty.
+    pub(crate) declared_ranges: Vec<String>,
+    /// The same for the libraries that depend on the package.
+    pub(crate) dependent_ranges: Vec<String>,
+    /// The overrides that force the installed version.
+    pub(crate) overrides: Vec<Override>,
+}
+
+impl Origin {
+    /// Returns true if every range is known and allows the package.
+    pub(crate) fn is_within_ranges(&self, package: &Package) -> bool {
+        let forced = self.overrides.iter().map(|entry| &entry.range);
+        let mut ranges =
+            self.declared_ranges.iter().chain(&self.dependent_ranges).chain(forced).peekable();
+
+        ranges.peek().is_some() && ranges.all(|range| allows(range, package))
+    }
+}
+
+pub(crate) fn allows(range: &str, package: &Package) -> bool {
+    declared::allows(package.kind.purl_type(), range, &package.version) == Some(true)
 }
 
 impl<'a> Graph<'a> {
@@ -91,7 +116,8 @@ impl<'a> Graph<'a> {
         let members = sbom.packages.iter().filter(is_member).flat_map(|it| &it.locations);
         let npm_members = members.map(|it| it.path.as_str()).collect();
 
-        Self { packages, dependents, npm_direct, npm_versions, npm_members, go_programs }
+        let projects = ProjectIndex::of(sbom);
+        Self { projects, packages, dependents, npm_direct, npm_versions, npm_members, go_programs }
     }
 
     fn parents(&self, package: &Package, place: Option<&str>) -> Vec<&'a Package> {
@@ -129,17 +155,10 @@ impl<'a> Graph<'a> {
             true => self.go_programs.get(path).copied().filter(|main| *main != package.name),
             false => outer_archive(package, path),
         });
-        let (via, is_certain) = self.via(members, place);
-        let (projects, libraries): (Vec<_>, Vec<_>) =
-            self.parents(package, place).into_iter().partition(|it| self.is_project(it));
-        let project =
-            |it: &&Package| (it.name.clone(), Provenance::of(&it.purl) == Provenance::Local);
+        let usage =
+            self.usage_in_projects(members, place).unwrap_or_else(|| self.usage(members, place));
         let mut direct = self.npm_direct.get(package.name.as_str()).into_iter().flatten();
         Origin {
-            via,
-            is_certain,
-            projects: projects.iter().map(project).collect(),
-            dependents: libraries.iter().map(|it| it.name.clone()).collect(),
             has_direct_sibling: direct
                 .any(|version| *version != package.version && is_in_series(package, version)),
             has_other_series: (self.npm_versions.get(package.name.as_str()).into_iter().flatten())
@@ -157,6 +176,74 @@ impl<'a> Graph<'a> {
                 .map(str::to_owned),
             is_only_bundled: owner.is_some()
                 || !bundles.is_empty() && bundles.len() == paths().count(),
+            ..usage
+        }
+    }
+
+    /// Returns who needs the package, or `None` if no project in the place records that.
+    fn usage_in_projects(&self, members: &[&Package], place: Option<&str>) -> Option<Origin> {
+        let package = members[0];
+        let is_there = |dependency: &Dependency<'_, '_>| {
+            let project = dependency.project();
+            project.has_roots()
+                && place.is_none_or(|place| places::containing(package, &project.path) == place)
+        };
+        let dependencies: Vec<_> = self.projects.find(&package.id).filter(is_there).collect();
+        let is_shipped = dependencies.iter().any(|it| !it.is_development());
+
+        let mut origin = Origin { is_certain: true, ..Origin::default() };
+        let mut via = BTreeSet::new();
+        for &dependency in &dependencies {
+            for (manifest, direct) in dependency.declarations() {
+                let is_member = manifest
+                    .path
+                    .rsplit_once('/')
+                    .is_some_and(|it| it.0 != dependency.project().directory);
+                origin.projects.insert(manifest.name.clone(), is_member);
+                origin.declared_ranges.push(direct.edge.range().to_owned());
+            }
+            for (dependent, range) in dependency.dependents() {
+                origin.dependents.extend(dependent.package().map(|it| it.name.clone()));
+                origin.dependent_ranges.push(range.to_owned());
+            }
+
+            let overrides = dependency.overrides().map(|(_, entry)| entry);
+            origin
+                .overrides
+                .extend(overrides.filter(|entry| allows(&entry.range, package)).cloned());
+            if !is_shipped || !dependency.is_development() {
+                via.extend(
+                    dependency
+                        .via()
+                        .into_iter()
+                        .filter_map(Dependency::package)
+                        .map(|it| (&it.name, &it.id)),
+                );
+            }
+        }
+
+        // A family that has a direct dependency is upgraded there.
+        if via.iter().all(|(_, id)| members.iter().all(|member| member.id != **id)) {
+            origin.via = via.into_iter().take(VIA_MAX).map(|(name, _)| name.clone()).collect();
+            origin.via.dedup();
+        }
+        (!origin.projects.is_empty() || !origin.dependents.is_empty()).then_some(origin)
+    }
+
+    /// Infers who needs the package from the relationships.
+    fn usage(&self, members: &[&Package], place: Option<&str>) -> Origin {
+        let (via, is_certain) = self.via(members, place);
+        let (projects, libraries): (Vec<_>, Vec<_>) =
+            self.parents(members[0], place).into_iter().partition(|it| self.is_project(it));
+        let project =
+            |it: &&Package| (it.name.clone(), Provenance::of(&it.purl) == Provenance::Local);
+
+        Origin {
+            via,
+            is_certain,
+            projects: projects.iter().map(project).collect(),
+            dependents: libraries.iter().map(|it| it.name.clone()).collect(),
+            ..Origin::default()
         }
     }
 

@@ -102,6 +102,7 @@ impl Search<'_> {
             // The matcher reads remarks, such as Red Hat's content sets.
             problems: problems.clone(),
             relationships: Vec::new(),
+            projects: Vec::new(),
         };
         let matches = (self.find)(&trial);
         self.gaps.extend(matches.problems.into_iter().filter(Problem::is_gap));

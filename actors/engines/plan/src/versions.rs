@@ -67,6 +67,15 @@ pub(crate) fn is_in_series(package: &Package, target: &str) -> bool {
     }
 }
 
+/// Returns the npm range of all versions in a version's release series.
+#[must_use]
+pub fn series_range(version: &str) -> String {
+    match major_minor(version) {
+        [0, minor] => format!("0.{minor}"),
+        [major, _] => major.to_string(),
+    }
+}
+
 fn is_cpython(package: &Package) -> bool {
     matches!(package.kind, PackageKind::Binary | PackageKind::Conda) && package.name == "python"
 }

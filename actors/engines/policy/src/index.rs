@@ -83,5 +83,6 @@ const fn empty_sbom() -> Sbom {
         packages: Vec::new(),
         problems: Vec::new(),
         relationships: Vec::new(),
+        projects: Vec::new(),
     }
 }

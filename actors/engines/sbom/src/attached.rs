@@ -19,6 +19,7 @@ pub fn read(bytes: &[u8]) -> Result<Sbom, SbomError> {
         document.sbom.packages.clear();
     }
     document.sbom.relationships.clear();
+    document.sbom.projects.clear();
     Ok(document.sbom)
 }
 

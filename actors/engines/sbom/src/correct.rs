@@ -257,6 +257,7 @@ mod tests {
             packages: vec![package],
             problems: Vec::new(),
             relationships: Vec::new(),
+            projects: Vec::new(),
         }
     }
 

@@ -9,6 +9,7 @@ use kedge_artifact::package::{
     Family, Location, Package, PackageDetails, PackageId, PackageKind, SourcePackage,
 };
 use kedge_artifact::problem::Problem;
+use kedge_artifact::project::{Project, ProjectIndex};
 use kedge_artifact::sbom::{Generator, RelationshipKind, Sbom, Target};
 use kedge_sha256::Sha256;
 use serde::{Deserialize, Serialize};
@@ -56,6 +57,8 @@ pub(super) struct Header {
     pub(super) target: Target,
     pub(super) distro: Option<Distro>,
     pub(super) problems: Vec<Problem>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) projects: Vec<Project>,
 }
 
 pub(super) fn json<T: Serialize>(value: &T) -> String {
@@ -160,6 +163,7 @@ impl Header {
             target: sbom.target.clone(),
             distro: sbom.distro.clone(),
             problems: compatibility::problems(sbom).into_owned(),
+            projects: sbom.projects.clone(),
         }
     }
 }
@@ -189,6 +193,18 @@ impl Write for HashWriter {
     fn flush(&mut self) -> io::Result<()> {
         Ok(())
     }
+}
+
+/// Yields the packages that the target itself depends on: all, except those that every project has only through
+/// another package.
+pub(super) fn top_level(sbom: &Sbom) -> impl Iterator<Item = &Package> {
+    let index = ProjectIndex::of(sbom);
+
+    sbom.packages.iter().filter(move |package| {
+        let mut dependencies = index.find(&package.id).peekable();
+        dependencies.peek().is_none()
+            || dependencies.any(|it| it.declarations().next().is_some() || it.path().is_empty())
+    })
 }
 
 /// The relationships of an SBOM, keyed by the ID of the source package.

@@ -192,6 +192,7 @@ impl DocumentBuilder {
             packages,
             problems: header.problems,
             relationships,
+            projects: header.projects,
         };
         crate::compatibility::remove_gaps(&mut sbom);
 
@@ -243,7 +244,13 @@ impl DocumentBuilder {
         problems.dedup();
         let target = self.target.take().unwrap_or_else(|| plain_target(TargetKind::Image));
         let distro = self.distro.take().or(from_purl);
-        Header { generator: Generator { name, version }, target, distro, problems }
+        Header {
+            generator: Generator { name, version },
+            target,
+            distro,
+            problems,
+            projects: Vec::new(),
+        }
     }
 
     /// Adds one package to the table.

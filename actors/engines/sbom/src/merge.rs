@@ -101,6 +101,7 @@ pub fn merge(documents: &[Document]) -> Result<MergedSbom, SbomError> {
             packages,
             problems: problems.into_iter().collect(),
             relationships: relationships.into_iter().collect(),
+            projects: Vec::new(),
         },
         provenance: provenance.into_iter().map(|(id, indices)| (id, named(indices))).collect(),
         parts,

@@ -47,6 +47,7 @@ pub mod openssl;
 pub mod fuzzy;
 
 pub mod constraint;
+pub mod declared;
 pub mod ranges;
 
 pub use error::VersionError;

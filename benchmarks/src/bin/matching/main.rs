@@ -262,6 +262,7 @@ fn image(data: &Data, packages: usize, dice: &mut Dice) -> Sbom {
         packages: all,
         problems: Vec::new(),
         relationships: Vec::new(),
+        projects: Vec::new(),
     }
 }
 

@@ -2,9 +2,6 @@
 
 use super::add::{AddArgs, annotations, follow};
 use crate::Session;
-use crate::commands::classifiers::ClassifierFlags;
-use crate::commands::scan::cache::CacheFlags;
-use crate::commands::scan::registry::RegistryFlags;
 use crate::commands::scan::target::{self, Content, Platforms, ResolvedTarget, TargetFlags};
 use crate::commands::waiver::warn_if_pending;
 use crate::exit::Failure;
@@ -33,19 +30,7 @@ pub(super) fn flags(platforms: &[String]) -> Result<TargetFlags, Failure> {
     let platform = Some(platforms.join(",")).filter(|text| !text.is_empty());
     let platform: Option<Platforms> =
         platform.map(|text| text.parse()).transpose().map_err(Failure::usage)?;
-    Ok(TargetFlags {
-        platform,
-        catalogers: None,
-        exclude: Vec::new(),
-        classifiers: ClassifierFlags::NONE,
-        secrets: true,
-        file_list: true,
-        package_files: false,
-        on_pull: None,
-        partial_pull: false,
-        cache: CacheFlags::OFF,
-        registry: RegistryFlags::DEFAULT,
-    })
+    Ok(TargetFlags { platform, secrets: true, file_list: true, ..TargetFlags::unset() })
 }
 
 /// Adds the analysis results to the multipart form.

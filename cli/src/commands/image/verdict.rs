@@ -5,7 +5,7 @@ use super::names::{is_foreign, name_to_evaluate};
 use super::{find_named, first_sync};
 use crate::Session;
 use crate::anchorectl;
-use crate::commands::fix::{self, PlanFlags};
+use crate::commands::fix_plan::{self, PlanFlags};
 use crate::commands::policy;
 use crate::commands::scan::render::action_cell;
 use crate::environment;
@@ -75,7 +75,7 @@ pub(crate) async fn fix(session: &Session, args: FixArgs) -> Result<Exit, Failur
         name => Some(name),
     };
     let request = plan_request(image.image_digest.to_string(), tag, args.flags.policy.clone());
-    fix::show(session, &args.flags, client.call(request)).await
+    fix_plan::show(session, &args.flags, client.call(request)).await
 }
 
 fn plan_request(
@@ -141,7 +141,7 @@ pub(crate) async fn run(session: &Session, args: CheckArgs) -> Result<Exit, Fail
         command.extend(policy_id.iter().flat_map(|id| ["--policy", id]));
         let tag = Some(evaluation.evaluated_tag.clone());
         let request = plan_request(image.image_digest.to_string(), tag, policy_id.clone());
-        fix::suggest(session, &command, client.call(request)).await;
+        fix_plan::suggest(session, &command, client.call(request)).await;
     }
 
     if let Some(comparison) = &comparison {

@@ -26,7 +26,7 @@ See also: kedgectl help targets, kedgectl help formats, kedgectl help exit-codes
 #[command(after_help = NOTES)]
 pub(crate) struct ScanArgs {
     /// Image reference, path, SCHEME:PLACE, or - for an SBOM on standard input
-    pub(super) target: String,
+    pub(crate) target: String,
     /// Use the image from the local Docker daemon if it is there, instead of the registry
     #[arg(long)]
     pub(super) prefer_docker: bool,
@@ -43,7 +43,7 @@ pub(crate) struct ScanArgs {
     #[arg(long)]
     pub(super) fail_on_kev: bool,
     /// Fail only on the findings and gaps that this earlier state lacks: a Git revision, an image, a
-    /// directory, an SBOM or a report from -o json
+    /// directory, an SBOM or a report from -o json. 'auto' is the base of a pull request or branch
     #[arg(long, value_name = "REVISION|TARGET|REPORT")]
     pub(super) baseline: Option<String>,
     #[command(flatten)]

@@ -3,16 +3,17 @@
 use super::changes::Baseline;
 use super::data::{Advisories, Query};
 use super::document::{self, ScanDocument};
-use super::reports::repository;
+use super::pull_request::{self, Base};
 use super::target::{self, Content, NOT_RECOGNIZED, ResolvedTarget, TargetFlags};
 use super::waivers::ScanWaivers;
-use super::{ScanArgs, bases};
-use crate::exit::Failure;
+use super::{ScanArgs, bases, revision};
+use crate::exit::{Exit, Failure};
 use crate::{Session, input};
 use kedge_artifact::sbom::Sbom;
-use kedge_source::{GitLocation, TargetSpec};
-use std::path::Path;
-use std::process::{Command, Stdio};
+use kedge_source::{Revision, TargetSpec};
+
+/// The argument that selects the base of a pull request or branch.
+pub(super) const AUTO: &str = "auto";
 
 const UNREADABLE: &str = "baseline_unreadable";
 
@@ -26,20 +27,44 @@ pub(super) enum LocatedBaseline {
 }
 
 /// A baseline that was read, but not matched yet.
-pub(super) enum ReadBaseline {
+pub(super) struct ReadBaseline {
+    /// The argument, or what `auto` stands for.
+    pub(super) name: String,
+    content: BaselineContent,
+    revision: Option<Revision>,
+}
+
+enum BaselineContent {
     Report(Box<ScanDocument>),
     Target(Box<Content>),
 }
 
 impl LocatedBaseline {
-    pub(super) fn new(text: &str, scanned: &ResolvedTarget) -> Result<Self, Failure> {
-        Self::locate(text, scanned).map_err(|failure| unreadable(text, failure))
+    /// Returns `None` without the flag, and if `auto` finds no baseline.
+    pub(super) fn new(
+        session: &Session,
+        args: &ScanArgs,
+        scanned: &ResolvedTarget,
+    ) -> Result<Option<Self>, Failure> {
+        let Some(text) = args.baseline.as_deref() else { return Ok(None) };
+
+        let located =
+            Self::locate(text, args, scanned).map_err(|failure| unreadable(text, failure))?;
+        Ok(located.inspect_err(|reason| announce_full_gate(session, reason)).ok())
     }
 
-    fn locate(text: &str, scanned: &ResolvedTarget) -> Result<Self, Failure> {
+    fn locate(
+        text: &str,
+        args: &ScanArgs,
+        scanned: &ResolvedTarget,
+    ) -> Result<Base<Self>, Failure> {
         if text == "-" || text.is_empty() {
             return Err(Failure::error("expected a revision, a target or a report"));
         }
+        let beside = |spec| Self::Target {
+            located: ResolvedTarget::Content(spec),
+            is_other_registry: false,
+        };
 
         // The spelling decides, because the scanned change could add a file named like the revision.
         let is_target = text.contains(':')
@@ -49,46 +74,73 @@ impl LocatedBaseline {
             scanned
             && !is_target
         {
-            let located = ResolvedTarget::Content(TargetSpec::Git(revision(text, path)?));
-            return Ok(Self::Target { located, is_other_registry: false });
+            return Ok(revision::find(text, path, args)?.map(TargetSpec::Revision).map(beside));
+        }
+
+        if text == AUTO {
+            let ResolvedTarget::Content(TargetSpec::Registry(reference)) = scanned else {
+                return Ok(Err("only a directory or an image in a registry has one"));
+            };
+            return Ok(pull_request::image(reference)?.map(TargetSpec::Registry).map(beside));
         }
 
         let located = target::locate(text)?;
         if let ResolvedTarget::Sbom(path, _) = &located {
             let bytes = input::text(path)?;
             if document::is_report(&bytes) {
-                return Ok(Self::Report(Box::new(ScanDocument::read(&bytes)?)));
+                return Ok(Ok(Self::Report(Box::new(ScanDocument::read(&bytes)?))));
             }
         }
 
         let is_other_registry = bases::registry(&located) != bases::registry(scanned);
-        Ok(Self::Target { located, is_other_registry })
+        Ok(Ok(Self::Target { located, is_other_registry }))
     }
 
+    pub(super) const fn revision(&self) -> Option<&Revision> {
+        match self {
+            Self::Target { located: ResolvedTarget::Content(TargetSpec::Revision(it)), .. } => {
+                Some(it)
+            }
+            Self::Target { .. } | Self::Report(_) => None,
+        }
+    }
+
+    /// Returns `None` if `auto` stands for an image that does not exist yet.
     pub(super) async fn read(
         self,
         session: &Session,
         args: &ScanArgs,
         scanned: &Content,
-    ) -> Result<ReadBaseline, Failure> {
+    ) -> Result<Option<ReadBaseline>, Failure> {
         let text = args.baseline.as_deref().unwrap_or_default();
+        let revision = self.revision().cloned();
         let (located, is_other_registry) = match self {
-            Self::Report(report) => return Ok(ReadBaseline::Report(report)),
+            Self::Report(report) => {
+                let content = BaselineContent::Report(report);
+                return Ok(Some(ReadBaseline { name: text.to_owned(), content, revision }));
+            }
             Self::Target { located, is_other_registry } => (located, is_other_registry),
         };
 
         let mut flags: TargetFlags = bases::flags_beside(args, scanned);
         flags.registry.is_other_registry = is_other_registry;
-        if matches!(located, ResolvedTarget::Content(_)) {
+        let mut name = text.to_owned();
+        if let ResolvedTarget::Content(spec) = &located {
             flags.exclude.clone_from(&args.target_flags.exclude);
+            name = if text == AUTO { spec.to_string() } else { name };
         }
 
-        session.ui.finished("Baseline", text);
-        let is_revision = matches!(located, ResolvedTarget::Content(TargetSpec::Git(_)));
-        let content = args.open(session, text, located, &flags).await.map_err(|failure| {
-            let hint = "in a partial clone, fetch its files first: git diff --stat REVISION";
-            unreadable(text, if is_revision { failure.hint(hint) } else { failure })
-        })?;
+        session.ui.finished("Baseline", &name);
+        let content = match args.open(session, &name, located, &flags).await {
+            Ok(content) => content,
+            Err(failure)
+                if text == AUTO && revision.is_none() && failure.exit == Exit::NotFound =>
+            {
+                announce_full_gate(session, &format!("{name} does not exist"));
+                return Ok(None);
+            }
+            Err(failure) => return Err(unreadable(&name, failure)),
+        };
         if let Some(note) = content.notes.iter().find(|note| note.code == NOT_RECOGNIZED) {
             return Err(unreadable(text, Failure::error(&note.message)));
         }
@@ -97,15 +149,19 @@ impl LocatedBaseline {
         if image_id.is_some() && image_id == scanned.sbom.target.config {
             session.ui.warn("the baseline is the scanned image itself, so no finding is new");
         }
-        Ok(ReadBaseline::Target(Box::new(content)))
+        Ok(Some(ReadBaseline {
+            name,
+            content: BaselineContent::Target(Box::new(content)),
+            revision,
+        }))
     }
 }
 
 impl ReadBaseline {
     pub(super) fn sbom(&self) -> Option<&Sbom> {
-        match self {
-            Self::Report(_) => None,
-            Self::Target(content) => Some(&content.sbom),
+        match &self.content {
+            BaselineContent::Report(_) => None,
+            BaselineContent::Target(content) => Some(&content.sbom),
         }
     }
 
@@ -117,9 +173,9 @@ impl ReadBaseline {
         advisories: &mut Advisories<'_>,
         waivers: ScanWaivers<'_>,
     ) -> Result<Baseline, Failure> {
-        let content = match self {
-            Self::Target(content) => content,
-            Self::Report(report) => {
+        let content = match &self.content {
+            BaselineContent::Target(content) => content,
+            BaselineContent::Report(report) => {
                 if report.sbom.packages.is_none() {
                     session.ui.warn(
                         "the baseline report is from an older kedgectl and has no package list, so \
@@ -130,50 +186,31 @@ impl ReadBaseline {
             }
         };
 
-        loop {
-            let mut matches = advisories.find(&content.sbom, query.options);
-            if !advisories.fetch_missed().await? {
-                waivers.suppress(&content.sbom, &mut matches);
-                return Ok(Baseline::of_target(content, &matches, query));
-            }
+        let mut matches = advisories.find(&content.sbom, query.options);
+        while advisories.fetch_missed().await? {
+            matches = advisories.find(&content.sbom, query.options);
         }
+        waivers.suppress(&content.sbom, &mut matches);
+
+        let mut baseline = Baseline::of_target(content, &matches, query);
+        if let Some(revision) = &self.revision {
+            let paths = query.content.sbom.projects.iter().map(|project| project.path.as_str());
+            baseline.projects.excuse_generated(
+                &content.sbom,
+                query,
+                &revision::untracked(revision, paths)?,
+            );
+            baseline.ignore_files = Some(revision::ignore_files(revision, query.ignored)?);
+        }
+        Ok(baseline)
     }
+}
+
+fn announce_full_gate(session: &Session, reason: &str) {
+    session.ui.note(&format!("there is no baseline, because {reason}; every finding counts"));
 }
 
 fn unreadable(text: &str, failure: Failure) -> Failure {
     let error = Failure::error(format!("cannot read the baseline {text}: {}", failure.message));
     Failure { hint: failure.hint, ..error.code(UNREADABLE) }
-}
-
-/// Returns the place of `path` in a revision of its repository.
-fn revision(text: &str, path: &Path) -> Result<GitLocation, Failure> {
-    let path = path.canonicalize().map_err(|error| Failure::file(path, &error))?;
-    let Some(root) = repository::root(&path) else {
-        return Err(Failure::error(
-            "the target is not in a Git repository; for a path, write ./PATH",
-        ));
-    };
-
-    // CI jobs often run as another user than the owner of the checkout.
-    let output = Command::new("git")
-        .args(["-c", "safe.directory=*", "-c", "core.fsmonitor=false"])
-        .args(["rev-parse", "--verify", "--quiet", "--end-of-options"])
-        .arg(format!("{text}^{{commit}}"))
-        .current_dir(root)
-        .stdin(Stdio::null())
-        .output()
-        .map_err(|error| Failure::error(format!("cannot run git: {error}")))?;
-
-    if !output.status.success() {
-        let hint =
-            "in a shallow clone, fetch the revision first: git fetch --depth=1 origin REVISION";
-        return Err(
-            Failure::error("there is no such Git revision; for a path, write ./PATH").hint(hint)
-        );
-    }
-
-    let commit = String::from_utf8_lossy(&output.stdout);
-    let whole = GitLocation::new(&root.to_string_lossy(), Some(commit.trim()));
-    let path = path.strip_prefix(root).unwrap_or(&path).to_owned();
-    Ok(GitLocation { path, has_submodules: true, ..whole })
 }

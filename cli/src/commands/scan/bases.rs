@@ -7,6 +7,7 @@ use crate::exit::Failure;
 use kedge_artifact::sbom::Sbom;
 use kedge_plan::limits::BASE_CANDIDATES_MAX;
 use kedge_source::TargetSpec;
+use std::sync::Arc;
 
 pub(super) struct Base {
     /// The reference to write after `FROM`.
@@ -85,6 +86,7 @@ pub(super) fn flags_beside(args: &ScanArgs, image: &Content) -> TargetFlags {
         exclude: Vec::new(),
         secrets: false,
         package_files: false,
+        omitted: Arc::default(),
         ..args.target_flags.clone()
     };
     if let Some(platform) = &image.sbom.target.platform {

@@ -5,19 +5,19 @@
 use super::data::Query;
 use super::document::{Changes, ScanDocument};
 use super::gap_identity;
+use super::ignore::{self, IgnoreFile};
+use super::shipping::{BaselineProjects, ProjectInventory, Shipping};
 use super::target::Content;
 use kedge_api::kedge::findings::{self as api, convert};
 use kedge_artifact::advisory::SeverityRank;
 use kedge_artifact::distro::Distro;
 use kedge_artifact::finding::{Finding, Matches, Suppressed};
 use kedge_artifact::finding_identity::FindingIdentity;
-use kedge_artifact::package::{Package, PackageId};
+use kedge_artifact::package::Package;
 use kedge_artifact::problem::Problem;
 use kedge_artifact::sbom::Sbom;
-use kedge_catalogers::development::is_development_file_name;
-use kedge_catalogers::evidence::{self, Role};
 use kedge_policy::Policy;
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 
 /// The rule of a suppressed finding that the baseline has too.
 pub(super) const RULE: &str = "baseline";
@@ -53,6 +53,10 @@ pub(super) struct Baseline {
     compares_paths: bool,
     /// Only two lists of projects have comparable numbers of copies.
     counts_copies: bool,
+    has_development: bool,
+    pub(super) projects: BaselineProjects,
+    /// The ignore files as the baseline has them. Only a Git revision has any.
+    pub(super) ignore_files: Option<Vec<IgnoreFile>>,
 }
 
 /// Returns a package's name as it is compared. Tools differ in case and separators.
@@ -64,34 +68,32 @@ fn release(kind: &str, name: &str, version: &str) -> String {
     format!("{} {version}", identity(kind, name))
 }
 
-/// Returns the number of projects that list a package. Installed and built copies do not count,
-/// because a fresh checkout lacks them.
-fn project_count(package: &Package) -> usize {
-    let is_list = |path: &&str| {
-        let role = evidence::find(path).map(|found| found.evidence.role);
-        let is_named = matches!(role, Some(Role::LockFile(_) | Role::Manifest(..)));
-        let is_for_development = is_development_file_name(path.rsplit('/').next().unwrap_or(path))
-            || evidence::is_for_development(path);
-
-        (is_named || path.ends_with(".txt"))
-            && (package.development || !is_for_development)
-            && !evidence::is_in_installed_package(path)
-    };
-
-    let paths = package.locations.iter().map(|it| it.path.trim_start_matches('/')).filter(is_list);
-    let directories = paths.map(|path| path.rsplit_once('/').map_or("", |(above, _)| above));
-    directories.collect::<HashSet<_>>().len()
-}
-
-fn copies(package: &Package) -> usize {
-    project_count(package).max(1)
+fn release_of(package: &Package) -> String {
+    release(package.kind.as_str(), &package.name, &package.version)
 }
 
 /// Lists the packages that a scan has checked, each once for every copy.
 pub(super) fn inventory(sbom: &Sbom, has_development: bool) -> Vec<String> {
+    let shipping = Shipping::of(sbom, has_development, &BTreeSet::new());
     let checked = sbom.packages.iter().filter(|package| has_development || !package.development);
-    let lines = |it: &Package| vec![release(it.kind.as_str(), &it.name, &it.version); copies(it)];
-    checked.flat_map(lines).collect()
+    checked.flat_map(|package| vec![release_of(package); shipping.copies(&package.id)]).collect()
+}
+
+/// Lists the packages of each project. A single project needs no list, because the number of copies tells all.
+pub(super) fn project_inventory(sbom: &Sbom, has_development: bool) -> ProjectInventory {
+    let directories = sbom.projects.iter().map(|project| project.directory.clone());
+    let mut inventory: ProjectInventory = directories.map(|it| (it, BTreeSet::new())).collect();
+    if inventory.len() < 2 {
+        return ProjectInventory::new();
+    }
+
+    let shipping = Shipping::of(sbom, has_development, &BTreeSet::new());
+    for package in &sbom.packages {
+        for directory in shipping.directories(&package.id) {
+            inventory.entry(directory.to_owned()).or_default().insert(release_of(package));
+        }
+    }
+    inventory
 }
 
 fn tally(lines: Vec<String>) -> HashMap<String, usize> {
@@ -166,17 +168,23 @@ impl Baseline {
             gap_count: 0,
             compares_paths: query.policy.is_some_and(has_path_rules),
             counts_copies,
+            has_development: query.args.dev,
+            projects: BaselineProjects::default(),
+            ignore_files: None,
         }
     }
 
     pub(super) fn of_target(content: &Content, matches: &Matches, query: &Query<'_>) -> Self {
         let findings = matches.findings.iter().map(convert::finding).collect();
-        let packages = tally(inventory(&content.sbom, true));
-        let has_projects = content.sbom.packages.iter().any(|package| project_count(package) > 0);
+        let has_development = query.args.dev;
+        let packages = tally(inventory(&content.sbom, has_development));
+        let has_projects = Shipping::of(&content.sbom, true, &BTreeSet::new()).has_projects();
+        let inventory = project_inventory(&content.sbom, has_development);
 
         Self {
-            gaps: gap_identity::all(content, matches),
-            gap_count: gap_identity::own_gaps(content, matches).len(),
+            gaps: gap_identity::all(content, matches, has_development),
+            gap_count: gap_identity::own_gaps(content, matches).count(),
+            projects: BaselineProjects { inventory, ..BaselineProjects::default() },
             ..Self::new(findings, &packages, has_projects, query)
         }
     }
@@ -200,15 +208,21 @@ impl Baseline {
             ruled_out: ruled_out.flat_map(|it| keys(&it.finding)).collect(),
             gaps: report.sbom.gaps.clone(),
             gap_count: report.sbom.gaps.len(),
+            projects: BaselineProjects {
+                inventory: report.sbom.projects.clone(),
+                ..BaselineProjects::default()
+            },
             ..baseline
         }
     }
 
     /// Moves the unchanged findings to the suppressed list. Malware is never suppressed.
     pub(super) fn suppress(&self, sbom: &Sbom, matches: &mut Matches) {
-        let counted = sbom.packages.iter().filter(|_| self.counts_copies);
-        let counts: HashMap<&PackageId, usize> = counted.map(|it| (&it.id, copies(it))).collect();
-        let count_of = |finding: &Finding| counts.get(&finding.package).copied().unwrap_or(1);
+        let shipping = Shipping::of(sbom, self.has_development, &self.projects.generated);
+        let count_of = |finding: &Finding| match shipping.copies(&finding.package) {
+            count if self.counts_copies => count,
+            count => count.min(1),
+        };
 
         let mut totals: HashMap<Key, usize> = HashMap::new();
         for finding in present(matches) {
@@ -217,13 +231,46 @@ impl Baseline {
 
         for finding in std::mem::take(&mut matches.findings) {
             let total = totals[&key(&finding, &finding.vulnerability)];
-            if finding.is_malware() || !self.has(&finding, count_of(&finding), total) {
+            let count = count_of(&finding);
+            let is_new = count > 0
+                && (!self.has(&finding, count, total) || self.starts_to_ship(&finding, &shipping));
+
+            if finding.is_malware() || is_new {
                 matches.findings.push(finding);
             } else {
                 let reason = "the baseline has this finding too".to_owned();
                 matches.suppressed.push(Suppressed { finding, rule: RULE.to_owned(), reason });
             }
         }
+    }
+
+    /// Returns true if a project of the baseline gains the finding. Another project may lose it at the same time.
+    fn starts_to_ship(&self, finding: &Finding, shipping: &Shipping<'_>) -> bool {
+        let kind = finding.package_kind.as_str();
+        let earlier = self.occurrences(finding.identity()).unwrap_or_default();
+
+        let earlier = earlier.iter().map(|it| release(kind, &it.name, &it.version));
+        let own = release(kind, &finding.package_name, &finding.package_version);
+        let releases: Vec<String> = earlier.chain([own]).collect();
+        shipping
+            .directories(&finding.package)
+            .any(|directory| self.projects.lacks(directory, &releases))
+    }
+
+    /// Returns the findings that only the change's own lines in the ignore files suppress.
+    fn ignored_by_change(&self, sbom: &Sbom, matches: &Matches) -> Vec<api::SuppressedFinding> {
+        let Some(files) = &self.ignore_files else { return Vec::new() };
+        let ignored = matches.suppressed.iter().filter(|it| it.rule == ignore::RULE);
+
+        let findings = ignored.clone().map(|it| it.finding.clone()).collect();
+        let mut earlier = Matches { findings, suppressed: Vec::new(), ..matches.clone() };
+        files.iter().for_each(|file| file.apply(sbom, &mut earlier));
+
+        let open: HashSet<_> =
+            earlier.findings.iter().map(|it| (&it.package, &it.vulnerability)).collect();
+        let hidden =
+            ignored.filter(|it| open.contains(&(&it.finding.package, &it.finding.vulnerability)));
+        hidden.map(convert::suppressed).collect()
     }
 
     /// Returns the baseline's findings that a finding continues, if there are any.
@@ -289,10 +336,16 @@ impl Baseline {
         let mut before = tally(self.gaps.clone());
         let mut unchanged = Vec::new();
 
-        for (gap, identity) in gap_identity::own_gaps(content, matches) {
-            if let Some(count) =
-                identity.and_then(|it| before.get_mut(&it)).filter(|count| **count > 0)
-            {
+        let identities = gap_identity::Identities::of(content, self.has_development);
+        for gap in gap_identity::own_gaps(content, matches) {
+            // A report of an older release has only identities by content.
+            let candidates = [identities.by_declarations(gap), identities.by_content(gap)];
+            let known = candidates
+                .into_iter()
+                .flatten()
+                .find(|it| before.get(it).is_some_and(|count| *count > 0));
+
+            if let Some(count) = known.and_then(|it| before.get_mut(&it)) {
                 *count -= 1;
                 unchanged.push(gap);
             }
@@ -303,7 +356,7 @@ impl Baseline {
     /// Describes a result to which the baseline was applied.
     pub(super) fn changes(&self, name: &str, content: &Content, matches: &Matches) -> Changes {
         let unchanged_gap_count = self.unchanged_gaps(content, matches).len();
-        let new_gap_count = gap_identity::own_gaps(content, matches).len() - unchanged_gap_count;
+        let new_gap_count = gap_identity::own_gaps(content, matches).count() - unchanged_gap_count;
 
         Changes {
             name: name.to_owned(),
@@ -311,6 +364,7 @@ impl Baseline {
             unchanged_count: matches.suppressed.iter().filter(|it| it.rule == RULE).count(),
             // A new gap may hide a finding that is still there.
             fixed: (new_gap_count == 0).then(|| self.fixed(matches)),
+            ignored: self.ignored_by_change(&content.sbom, matches),
             new_gap_count,
             unchanged_gap_count,
             fixed_gap_count: self.gap_count.saturating_sub(unchanged_gap_count + new_gap_count),

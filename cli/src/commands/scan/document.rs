@@ -3,6 +3,7 @@
 //! Findings have the same shape as in the node's `/kedge/v1/images/{digest}/findings`. The document
 //! has no timestamp of the run, so the same input and data always produce the same bytes.
 
+use super::shipping::ProjectInventory;
 use crate::exit::Failure;
 use crate::output::API_VERSION;
 use kedge_api::kedge::analyzers::SecretReport;
@@ -71,12 +72,15 @@ pub(crate) struct ScanDocument {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Changes {
-    /// The argument of `--baseline`.
+    /// The argument of `--baseline`, or what `auto` stands for.
     pub(crate) name: String,
     pub(crate) new_count: usize,
     pub(crate) unchanged_count: usize,
     /// Null if there are new gaps. A gap whose file has changed is new.
     pub(crate) fixed: Option<Vec<api::Finding>>,
+    /// The findings that only the change's own entries in an ignore file suppress.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) ignored: Vec<api::SuppressedFinding>,
     pub(crate) new_gap_count: usize,
     pub(crate) unchanged_gap_count: usize,
     pub(crate) fixed_gap_count: usize,
@@ -120,6 +124,9 @@ pub(crate) struct SbomSummary {
     /// The identities of the target's gaps, for the same use.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) gaps: Vec<String>,
+    /// The packages of each project, if there are several.
+    #[serde(default, skip_serializing_if = "ProjectInventory::is_empty")]
+    pub(crate) projects: ProjectInventory,
 }
 
 impl ScanDocument {
@@ -151,7 +158,8 @@ impl ScanDocument {
                 generator: format!("{} {}", sbom.generator.name, sbom.generator.version),
                 package_count: sbom.packages.len(),
                 packages: None,
-                gaps: super::gap_identity::all(content, matches),
+                gaps: Vec::new(),
+                projects: ProjectInventory::new(),
             },
             generation: matches.generation.clone(),
             engine: matches.engine.clone(),

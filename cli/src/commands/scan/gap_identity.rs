@@ -1,5 +1,5 @@
-//! Identifies a gap across scans, for baselines. What a gap hides is unknown, so a gap in a file is
-//! the same only while the file's content is.
+//! Identifies a gap across scans, for baselines. What a gap hides is unknown. So a gap in a manifest is the same
+//! only while its declarations are, and a gap in another file only while the file's content is.
 
 use super::accepted::path_of;
 use super::target::Content;
@@ -7,6 +7,8 @@ use kedge_artifact::digest::Digest;
 use kedge_artifact::finding::Matches;
 use kedge_artifact::image::FileEntry;
 use kedge_artifact::problem::{Problem, ProblemSeverity};
+use kedge_catalogers::VERSION_NOT_EXACT;
+use std::collections::HashMap;
 
 /// Endings of the files that form one build. Each can change the dependencies of the others.
 const BUILDS: [&[&str]; 3] = [
@@ -15,23 +17,98 @@ const BUILDS: [&[&str]; 3] = [
     &[".csproj", ".fsproj", ".vbproj", ".props"],
 ];
 
-/// Returns the gaps that the target itself causes, each with its identity if it has one. Missing feed
-/// data would be missing on both sides, and must not let a gate pass.
+/// Yields the gaps that the target itself causes. Missing feed data would be missing on both sides, and must not let
+/// a gate pass.
 pub(super) fn own_gaps<'a>(
     content: &'a Content,
     matches: &'a Matches,
-) -> Vec<(&'a Problem, Option<String>)> {
+) -> impl Iterator<Item = &'a Problem> {
     let is_own = |it: &&Problem| it.severity == ProblemSeverity::Degraded && !it.place.is_empty();
     let problems = content.sbom.problems.iter().chain(matches.problems.iter().filter(is_own));
-
-    let files = content.analysis.as_ref().map_or(&[][..], |it| &it.analysis.files);
-    let builds = BUILDS.map(|endings| build_digest(files, endings));
-    problems.filter(|it| it.is_gap()).map(|gap| (gap, identity(gap, files, &builds))).collect()
+    problems.filter(|problem| problem.is_gap())
 }
 
 /// Returns the identities of a target's gaps.
-pub(super) fn all(content: &Content, matches: &Matches) -> Vec<String> {
-    own_gaps(content, matches).into_iter().filter_map(|(_, identity)| identity).collect()
+pub(super) fn all(content: &Content, matches: &Matches, has_development: bool) -> Vec<String> {
+    let identities = Identities::of(content, has_development);
+    let identity = |gap| identities.by_declarations(gap).or_else(|| identities.by_content(gap));
+    own_gaps(content, matches).filter_map(identity).collect()
+}
+
+pub(super) struct Identities<'a> {
+    /// The digest of each manifest's declarations, by its path.
+    declarations: HashMap<&'a str, Digest>,
+    files: &'a [FileEntry],
+    /// A digest for each of [`BUILDS`].
+    builds: [Digest; 3],
+}
+
+impl<'a> Identities<'a> {
+    pub(super) fn of(content: &'a Content, has_development: bool) -> Self {
+        let manifests = content.sbom.projects.iter().flat_map(|project| &project.manifests);
+        let declarations = manifests
+            .filter_map(|it| Some((it.path.as_str(), it.fingerprint?.digest(has_development))));
+
+        let files = content.analysis.as_ref().map_or(&[][..], |it| &it.analysis.files);
+        Self {
+            declarations: declarations.collect(),
+            files,
+            builds: BUILDS.map(|endings| build_digest(files, endings)),
+        }
+    }
+
+    pub(super) fn by_declarations(&self, gap: &Problem) -> Option<String> {
+        let digest = self.declarations.get(gap.place.as_str())?.hex();
+
+        // The message tells a stale lock file from a deleted one. The other message counts development entries.
+        let message = if gap.code == VERSION_NOT_EXACT { "" } else { &gap.message };
+        let cause = message.split(';').next().unwrap_or_default();
+        Some(format!("{} declared {digest} {cause}", gap.code))
+    }
+
+    pub(super) fn by_content(&self, gap: &Problem) -> Option<String> {
+        let Problem { code, place, message, .. } = gap;
+        let relative = path_of(place);
+        if relative == place {
+            return Some(format!("{code} {place} {message}"));
+        }
+
+        // A package with a version is the same wherever it is.
+        let (package, path) = place.split_at(place.len() - relative.len() - 1);
+        if !package.is_empty() && !package.ends_with("@ ") {
+            return Some(format!("{code} {package}"));
+        }
+
+        let path = path.split_once('!').map_or(path, |(archive, _)| archive);
+        let index = self.files.binary_search_by(|file| file.path.as_str().cmp(path)).ok()?;
+        let build = BUILDS.iter().zip(&self.builds).find(|(endings, _)| is_of_build(path, endings));
+        let build = build.map(|(_, digest)| digest.hex()).unwrap_or_default();
+
+        // The content of build logic is unknown here.
+        let has_logic = || {
+            self.files
+                .iter()
+                .any(|file| file.path.ends_with("/buildSrc") || file.path.ends_with("/build-logic"))
+        };
+        if is_of_build(path, BUILDS[1]) && has_logic() {
+            return None;
+        }
+        Some(format!(
+            "{code} {package}{}{build} {}",
+            self.files[index].sha256?.hex(),
+            as_released(message)
+        ))
+    }
+}
+
+/// Returns a message without the flags that release 0.25 added to its remedy, as older reports have it.
+fn as_released(message: &str) -> String {
+    let additions = [
+        "add --fetch-poms or --run-build-tools, or ",
+        "add --run-build-tools, or ",
+        "add --run-build-tools, ",
+    ];
+    additions.iter().fold(message.to_owned(), |text, addition| text.replace(addition, ""))
 }
 
 fn is_of_build(path: &str, endings: &[&str]) -> bool {
@@ -44,26 +121,4 @@ fn build_digest(files: &[FileEntry], endings: &[&str]) -> Digest {
 
     digests.sort();
     Digest::of(digests.concat().as_bytes())
-}
-
-fn identity(gap: &Problem, files: &[FileEntry], builds: &[Digest]) -> Option<String> {
-    let Problem { code, place, message, .. } = gap;
-    let relative = path_of(place);
-    if relative == place {
-        return Some(format!("{code} {place} {message}"));
-    }
-
-    // A package with a version is the same wherever it is.
-    let (package, path) = place.split_at(place.len() - relative.len() - 1);
-    if !package.is_empty() && !package.ends_with("@ ") {
-        return Some(format!("{code} {package}"));
-    }
-
-    let path = path.split_once('!').map_or(path, |(archive, _)| archive);
-    let index = files.binary_search_by(|file| file.path.as_str().cmp(path)).ok()?;
-    let build = BUILDS.iter().zip(builds).find(|(endings, _)| is_of_build(path, endings));
-    let build = build.map(|(_, digest)| digest.hex()).unwrap_or_default();
-
-    // The message tells a stale lock file from a deleted one.
-    Some(format!("{code} {package}{}{build} {message}", files[index].sha256?.hex()))
 }

@@ -8,6 +8,7 @@ use kedge_artifact::advisory::SeverityRank;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::finding::{Finding, Suppressed};
 use kedge_artifact::package::{Package, PackageId};
+use kedge_artifact::project::ProjectIndex;
 use kedge_layers::dockerfile;
 use owo_colors::OwoColorize;
 use std::cmp::Reverse;
@@ -101,6 +102,7 @@ pub(super) fn write(
     let packages: HashMap<&PackageId, &Package> =
         content.sbom.packages.iter().map(|package| (&package.id, package)).collect();
     let layers = layer_headings(content);
+    let projects = ProjectIndex::of(&content.sbom);
 
     // The heading, and whether it is that of a layer.
     let heading = |row: &Row<'_>| {
@@ -121,6 +123,7 @@ pub(super) fn write(
         for (id, mut rows) in group_by(rows, |row| &row.finding.package) {
             rows.sort_by_key(|row| Reverse((row.finding.kev.is_some(), row.finding.severity)));
             write_package(page, content, rows[0].finding, packages.get(id).copied(), is_layer);
+            write_path(page, &projects, id);
             for row in &rows {
                 columns.write(page, row);
             }
@@ -171,6 +174,16 @@ fn write_package(
     }
     if let Some(more @ 1..) = files.len().checked_sub(skipped + COPIES_SHOWN_MAX) {
         page.verbatim("    and in ", &crate::text::count(more, "more file"));
+    }
+}
+
+/// Shows how an indirect dependency comes into the project. It has no versions, because scripts search for a name
+/// with its version to find the affected packages.
+fn write_path(page: &mut Page, projects: &ProjectIndex<'_>, package: &PackageId) {
+    let names = projects.names_on_path(package);
+
+    if !names.is_empty() {
+        page.paragraph("    via ", &names.join(" > "));
     }
 }
 

@@ -20,6 +20,9 @@ use kedge_catalogers::yaml;
 use kedge_matcher::is_same_name;
 use std::path::{Path, PathBuf};
 
+/// The rule of a finding that an ignore file suppresses.
+pub(super) const RULE: &str = "ignore_file";
+
 /// Read by default if it exists in the working directory.
 const DEFAULT_FILE: &str = ".kedgeignore";
 
@@ -46,7 +49,7 @@ struct Entry {
 /// The entries of an ignore file, or the rules of a Grype configuration.
 #[derive(Debug)]
 pub(crate) struct IgnoreFile {
-    name: String,
+    pub(super) name: String,
     entries: Vec<Entry>,
     rules: Vec<grype::Rule>,
     gaps: Vec<AcceptedGap>,
@@ -81,15 +84,22 @@ impl IgnoreFile {
     }
 
     pub(crate) fn read(session: &Session, path: &Path) -> Result<Self, Failure> {
+        let file = Self::parse(path, &input::text(path)?, &|warning| session.ui.warn(warning))?;
+
+        let count = text::count(file.entries.len() + file.rules.len() + file.gaps.len(), "entry");
+        session.ui.finished("Ignore file", &format!("{}, {count}", file.name));
+        Ok(file)
+    }
+
+    pub(super) fn parse(path: &Path, bytes: &[u8], warn: &dyn Fn(&str)) -> Result<Self, Failure> {
         let name = path.display().to_string();
-        let bytes = input::text(path)?;
-        let content = &*String::from_utf8_lossy(&bytes);
+        let content = &*kedge_artifact::encoding::to_text(bytes);
         let invalid = |what: String| Failure::error(what).code("ignore_file_invalid");
         let mut gaps = Vec::new();
         let (entries, rules) = if is_yaml(path, content) {
             let read = parse_yaml(content).map_err(|what| invalid(format!("{name}: {what}")))?;
             for warning in &read.warnings {
-                session.ui.warn(&format!("{name}: {warning}"));
+                warn(&format!("{name}: {warning}"));
             }
             (Vec::new(), read.rules)
         } else {
@@ -98,7 +108,7 @@ impl IgnoreFile {
             if !is_trivy && trivyignore::has_expiry_in_comment(content) {
                 let advice =
                     "write until=DATE before the '#', or put 'trivyignore' in the file's name";
-                session.ui.warn(&format!("{name}: exp:DATE in a comment is ignored; {advice}"));
+                warn(&format!("{name}: exp:DATE in a comment is ignored; {advice}"));
             }
 
             let entries =
@@ -106,8 +116,6 @@ impl IgnoreFile {
             gaps = parse_gaps(content).map_err(|what| invalid(format!("{name}:{what}")))?;
             (entries.map_err(|what| invalid(format!("{name}:{what}")))?, Vec::new())
         };
-        let count = text::count(entries.len() + rules.len() + gaps.len(), "entry");
-        session.ui.finished("Ignore file", &format!("{name}, {count}"));
         Ok(Self { name, entries, rules, gaps })
     }
 
@@ -157,7 +165,7 @@ impl IgnoreFile {
             match self.reason(&Subject::local(&finding, &copies), now) {
                 None => matches.findings.push(finding),
                 Some(reason) => {
-                    let rule = "ignore_file".to_owned();
+                    let rule = RULE.to_owned();
                     matches.suppressed.push(Suppressed { finding, rule, reason });
                 }
             }

@@ -7,6 +7,7 @@
 //! (`waivers`) move findings to the suppressed list. So does `changes`, for the findings that the
 //! `baseline` has too. `policy` evaluates the verdict, and `plan` computes the fix plan, with the base
 //! images from `bases`. `render`, `grouped`, `summary`, `document` and `reports` write the result.
+//! `poms` and `build_tools` resolve projects without a lock file, and `trial` scans for `kedgectl fix`.
 //!
 //! A *gap* is something that could not be checked. A *CI gate* is a `--fail-on` flag. It does not
 //! pass while there is a gap, unless the user accepts the gap.
@@ -15,6 +16,7 @@ mod accepted;
 mod arguments;
 mod baseline;
 mod bases;
+pub(crate) mod build_tools;
 pub(crate) mod cache;
 mod changes;
 mod data;
@@ -30,18 +32,23 @@ mod node;
 mod on_demand;
 mod plan;
 mod policy;
+pub(crate) mod poms;
 mod progress;
+mod pull_request;
 mod purl;
 pub(crate) mod registry;
 pub(crate) mod render;
 pub(crate) mod reports;
+pub(crate) mod revision;
 mod schemes;
 mod shared_copy;
+mod shipping;
 pub(crate) mod signatures;
 mod source_name;
 pub(crate) mod subject;
 mod summary;
 pub(crate) mod target;
+pub(crate) mod trial;
 pub(crate) mod trivy;
 mod trivyignore;
 mod unidentified;
@@ -60,9 +67,11 @@ use gaps::Gaps;
 use ignore::IgnoreFile;
 use kedge_artifact::finding::Matches;
 use kedge_artifact::time::Timestamp;
+use kedge_artifact::unidentified::Unidentified;
 use kedge_feeds::dataset::Dataset;
 use kedge_matcher::MatchOptions;
 use kedge_policy::{Evaluation, Policy, PolicyDocument};
+use kedge_source::TargetSpec;
 use node::NodeWaivers;
 use policy::Subject;
 use render::{Outcome, ScanFormat};
@@ -70,15 +79,46 @@ use signatures::Signers;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
-use target::{Content, TargetFlags};
+use target::{Content, ResolvedTarget, TargetFlags};
 use waivers::ScanWaivers;
 
 /// Data older than this gets a warning: the largest feeds change daily.
 const STALE_AFTER: Duration = Duration::from_secs(5 * 86_400);
 
+/// A finished scan, before its result is written.
+struct Conclusion<'a> {
+    outcome: Outcome<'a>,
+    /// The software that fails `--fail-on-unidentified`.
+    rejected: &'a [Unidentified<'a>],
+    /// An error if the data is older than `--max-db-age`.
+    age: Result<(), Failure>,
+}
+
 pub(crate) async fn run(session: &Session, mut args: ScanArgs) -> Result<Exit, Failure> {
+    let policy = prepare(session, &mut args).await?;
+    let located = target::locate(&args.target)?;
+    if !args.prefer_docker {
+        located.warn_about_short_name(&args.target);
+    }
+
+    let baseline = LocatedBaseline::new(session, &args, &located)?;
+    if let Some(revision) = baseline.as_ref().and_then(LocatedBaseline::revision) {
+        args.target_flags.omitted = Arc::new(revision::omitted(revision)?);
+    }
+
+    let scan = Scan { args: &args, policy: policy.as_ref(), located, baseline, original: None };
+    let finish = |Conclusion { outcome, rejected, age }: Conclusion<'_>| {
+        write(session, &args.specs, &outcome)?;
+        age?;
+        gate::apply(session, &args, &outcome, rejected)
+    };
+    examine(session, scan, finish).await
+}
+
+/// Completes and validates the flags, and reads the policy.
+async fn prepare(session: &Session, args: &mut ScanArgs) -> Result<Option<Policy>, Failure> {
     foreign::warn_about_scanners(trivy::replace_variable, &args.ignore_file);
-    trivy::translate(&mut args)?;
+    trivy::translate(args)?;
     if !target::is_offline(args.offline) {
         foreign::warn_about_connections();
     }
@@ -86,38 +126,64 @@ pub(crate) async fn run(session: &Session, mut args: ScanArgs) -> Result<Exit, F
     args.enable_feed.retain(|name| !name.is_empty());
     args.target_flags.secrets |= args.fail_on_secrets;
     // Validate all arguments before pulling anything.
-    let policy = policy_document(session, &args).await?.map(Policy::new);
+    let policy = policy_document(session, args).await?.map(Policy::new);
     args.target_flags.package_files |=
         policy.as_ref().is_some_and(|policy| policy.document().needs_checksums());
     args.target_flags.secrets |= policy.as_ref().is_some_and(|it| it.document().needs_secrets());
-    let located = target::locate(&args.target)?;
-    if !args.prefer_docker {
-        located.warn_about_short_name(&args.target);
+    args.target_flags.has_development = args.dev;
+
+    let resolves = args.target_flags.fetch_poms.is_some() || args.target_flags.run_build_tools;
+    if resolves && target::is_offline(args.offline) {
+        let failure =
+            Failure::usage("--fetch-poms and --run-build-tools connect to package repositories");
+        return Err(failure.hint("remove the flag, or --offline and KEDGE_OFFLINE"));
     }
-    let bases = bases::LocatedBases::new(&args, &located)?;
-    let baseline = args.baseline.as_deref().map(|text| LocatedBaseline::new(text, &located));
-    let baseline = baseline.transpose()?;
-    plan::check_outputs(&args)?;
+    plan::check_outputs(args)?;
+    Ok(policy)
+}
+
+/// The inputs of one scan.
+struct Scan<'a> {
+    args: &'a ScanArgs,
+    policy: Option<&'a Policy>,
+    located: ResolvedTarget,
+    baseline: Option<LocatedBaseline>,
+    /// The directory that the target is a copy of. Policies and VEX documents select the target by its name.
+    original: Option<&'a Path>,
+}
+
+/// Reads and matches the target, and passes the result to `finish`.
+async fn examine<T>(
+    session: &Session,
+    Scan { args, policy, located, baseline, original }: Scan<'_>,
+    finish: impl FnOnce(Conclusion<'_>) -> Result<T, Failure>,
+) -> Result<T, Failure> {
+    let bases = bases::LocatedBases::new(args, &located)?;
     let statements = vex::Documents::read(session, &args.vex, &located)?;
     let ignored = IgnoreFile::read_all(session, &args.ignore_file)?;
     let signers = args.trust.read()?;
-    let data = data::Data::open(session, &args)?;
+    let data = data::Data::open(session, args)?;
     let root =
-        if signers.need_public_root() { data.trusted_root(session, &args).await? } else { None };
+        if signers.need_public_root() { data.trusted_root(session, args).await? } else { None };
     let trust = signers.trust(root.as_deref())?;
 
-    let criteria = data::Criteria { args: &args, ignored: &ignored, policy: policy.as_ref() };
+    let criteria = data::Criteria { args, ignored: &ignored, policy };
     let mut content = data.read_target(session, located, criteria).await?;
+    content.notes.extend(revision::omission_remark(&args.target_flags.omitted));
+    if let Some(original) = original {
+        content.name = TargetSpec::Directory(original.to_owned()).to_string();
+        content.directory = Some(original.to_owned());
+    }
     if let Some(reference) = content.reference.as_ref().filter(|_| args.prefer_docker) {
         foreign::registries_conf::warn_about_short_name(&args.target, reference);
     }
 
     let registry = &args.target_flags.registry;
     let attached_vex =
-        signatures::apply(session, trust.as_ref(), policy.as_ref(), registry, &mut content).await?;
-    let bases = bases.read(session, &args, &content).await?;
+        signatures::apply(session, trust.as_ref(), policy, registry, &mut content).await?;
+    let bases = bases.read(session, args, &content).await?;
     let baseline = match baseline {
-        Some(located) => Some(located.read(session, &args, &content).await?),
+        Some(located) => located.read(session, args, &content).await?,
         None => None,
     };
 
@@ -129,13 +195,13 @@ pub(crate) async fn run(session: &Session, mut args: ScanArgs) -> Result<Exit, F
         ..args.match_options()
     };
     let query = data::Query {
-        args: &args,
+        args,
         content: &content,
         bases: &bases,
         baseline: earlier,
         options: &options,
         ignored: &ignored,
-        policy: policy.as_ref(),
+        policy,
     };
     let (advisories, mut matches) = data.find(session, &query).await?;
     super::db::warn_about_formats(session, advisories.dataset.manifest());
@@ -144,25 +210,26 @@ pub(crate) async fn run(session: &Session, mut args: ScanArgs) -> Result<Exit, F
     content.notes.extend(gaps);
 
     let query = data::Query {
-        args: &args,
+        args,
         content: &content,
         bases: &bases,
         baseline: earlier,
         options: &options,
         ignored: &ignored,
-        policy: policy.as_ref(),
+        policy,
     };
-    conclude(session, &query, baseline.as_ref(), advisories, matches).await
+    conclude(session, &query, baseline.as_ref(), advisories, matches, finish).await
 }
 
-/// Applies the waivers and the policy to the matches, writes the result and applies the gates.
-async fn conclude(
+/// Applies the waivers and the policy to the matches, and computes the fix plan.
+async fn conclude<T>(
     session: &Session,
     query: &data::Query<'_>,
     baseline: Option<&ReadBaseline>,
     mut advisories: Advisories<'_>,
     mut matches: Matches,
-) -> Result<Exit, Failure> {
+    finish: impl FnOnce(Conclusion<'_>) -> Result<T, Failure>,
+) -> Result<T, Failure> {
     let data::Query { args, content, bases, options, ignored, policy, .. } = *query;
     let published = policy::published(policy, &advisories.dataset, content)?;
     let subject = Subject::new(content, args.source_name.as_ref(), published.as_ref());
@@ -175,6 +242,7 @@ async fn conclude(
         None => None,
     };
     let waivers = ScanWaivers { files: ignored, args, of_node: of_node.as_ref(), baseline: None };
+    let baseline_name = baseline.map(|read| read.name.as_str());
     let baseline = match baseline {
         Some(read) => Some(read.matched(session, query, &mut advisories, waivers).await?),
         None => None,
@@ -184,7 +252,7 @@ async fn conclude(
     waivers.check_use(session, content, &matches);
     waivers.suppress(&content.sbom, &mut matches);
     session.ui.finished("Findings", &counts(&matches));
-    let stale = check_age(session, &matches, advisories.outdated_ratings, args.max_db_age);
+    let age = check_age(session, &matches, advisories.outdated_ratings, args.max_db_age);
 
     let evaluation = policy.map(|policy| subject.verdict(policy, &matches));
 
@@ -207,7 +275,7 @@ async fn conclude(
     };
     let plan = planner.run(session, advisories).await?;
 
-    let named = baseline.as_ref().zip(args.baseline.as_deref());
+    let named = baseline.as_ref().zip(baseline_name);
     let changes = named.map(|(baseline, name)| baseline.changes(name, content, &matches));
     let outcome = Outcome {
         gaps: &gaps,
@@ -216,13 +284,12 @@ async fn conclude(
         matches: &matches,
         policy: evaluation.as_ref(),
         development: content.development_count().filter(|_| !args.dev),
+        has_development: args.dev,
         show_suppressed: args.show_suppressed,
         plan: plan.as_ref(),
         show_plan: args.wants_plan(),
     };
-    write(session, &args.specs, &outcome)?;
-    stale?;
-    gate::apply(session, args, &outcome, &rejected)
+    finish(Conclusion { outcome, rejected: &rejected, age })
 }
 
 /// Writes each output, and prints to standard error the parts of the result that no output shows.

@@ -5,7 +5,7 @@ use super::gaps::Gaps;
 use super::grouped::{self, Row};
 use super::subject::Copies;
 use super::target::Content;
-use super::{changes, reports};
+use super::{changes, gap_identity, reports};
 use crate::exit::Failure;
 use crate::not_checked::repeats_gap;
 use crate::output::page::Page;
@@ -119,6 +119,7 @@ pub(crate) struct Outcome<'a> {
     pub(crate) changes: Option<&'a Changes>,
     /// Number of development packages that were not checked, if any.
     pub(crate) development: Option<usize>,
+    pub(crate) has_development: bool,
     pub(crate) show_suppressed: bool,
     pub(crate) plan: Option<&'a FixPlan>,
     /// Whether the user requested the whole plan.
@@ -178,8 +179,10 @@ impl Outcome<'_> {
     fn document(&self) -> ScanDocument {
         let mut document =
             ScanDocument::new(self.content, self.matches, self.policy.cloned(), &self.gaps.all);
-        document.sbom.packages =
-            Some(changes::inventory(&self.content.sbom, self.development.is_none()));
+        let sbom = &self.content.sbom;
+        document.sbom.packages = Some(changes::inventory(sbom, self.has_development));
+        document.sbom.projects = changes::project_inventory(sbom, self.has_development);
+        document.sbom.gaps = gap_identity::all(self.content, self.matches, self.has_development);
 
         ScanDocument {
             baseline: self.changes.cloned(),

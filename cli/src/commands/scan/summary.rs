@@ -11,9 +11,11 @@ use kedge_artifact::finding::Suppressed;
 use kedge_artifact::unidentified::{Unidentified, UnidentifiedKind, unidentified};
 use kedge_layers::tree::PATHS_EXCLUDED;
 use kedge_matcher::{GO_BY_VERSION, KERNEL_HEADERS_SUPPRESSED, OS_BY_NVD};
+use std::path::Path;
 
 /// Problem codes that are not gaps but are still shown.
-const REMARKS: [&str; 11] = [
+const REMARKS: [&str; 12] = [
+    super::revision::IGNORED_BY_GIT,
     kedge_artifact::problem::EXECUTABLES_CUT,
     PATHS_EXCLUDED,
     kedge_layers::test_data::DEVELOPMENT_DIRECTORIES,
@@ -33,7 +35,7 @@ const LISTED_MAX: usize = 10;
 /// Why findings are suppressed, by rule. Other rules are shown by their code.
 const REASONS: [(&str, &str); 11] = [
     ("accepted_risk", "accepted on the node"),
-    ("ignore_file", "by an ignore file"),
+    (super::ignore::RULE, "by an ignore file"),
     ("ignored_state", "by --ignore-states"),
     ("severity", "by --severity"),
     ("not_fixed", "by --only-fixed"),
@@ -135,6 +137,16 @@ impl Outcome<'_> {
         let fixed = listed(fixed.collect());
         lines.extend((!fixed.is_empty()).then(|| format!("fixed: {fixed}")));
 
+        lines.extend(changes.ignored.iter().map(|ignored| {
+            let finding = &ignored.finding;
+            let id = finding.cve.as_ref().unwrap_or(&finding.vulnerability);
+            let package = &finding.package;
+            format!(
+                "IGNORED BY THIS CHANGE: {id} ({}) in {} {}: {}",
+                finding.severity, package.name, package.version, ignored.reason
+            )
+        }));
+
         let Changes {
             new_gap_count: new, fixed_gap_count: gone, unchanged_gap_count: same, ..
         } = *changes;
@@ -144,9 +156,19 @@ impl Outcome<'_> {
         if gone > 0 && changes.new_count > 0 {
             let text = "the baseline was not completely checked, so some new findings may be older; \
                         scan it to see its gaps";
-            lines.push(text.to_owned());
+            let resolves = if self.has_build_projects() {
+                ", or resolve both sides with --fetch-poms or --run-build-tools"
+            } else {
+                ""
+            };
+            lines.push(format!("{text}{resolves}"));
         }
         lines
+    }
+
+    fn has_build_projects(&self) -> bool {
+        let manifests = self.content.sbom.projects.iter().flat_map(|project| &project.manifests);
+        manifests.map(|manifest| Path::new(&manifest.path)).any(super::build_tools::is_build_file)
     }
 
     fn suppressed(&self) -> Option<String> {

@@ -4,9 +4,11 @@ use super::cache::CacheFlags;
 pub(crate) use super::progress::packages;
 use super::progress::{layers, notifying, sink};
 use super::registry::RegistryFlags;
+use super::{build_tools, poms};
 use crate::commands::classifiers::ClassifierFlags;
 use crate::exit::Failure;
 use crate::ui::Ui;
+use crate::workspace::Workspace;
 use crate::{environment, foreign, input};
 use clap::Args;
 use kedge_artifact::attestation::Attestations;
@@ -21,9 +23,10 @@ use kedge_layers::layer::Limits;
 use kedge_layers::manifest::ImageConfig;
 use kedge_sbom::{Document, DocumentInfo, SbomError};
 use kedge_source::{
-    AnalyzeOptions, DirectorySource, DockerArchiveSource, Engine, ImageSource, PreparedTarget,
-    RegistrySource, TargetAnalysis, TargetSpec, open_local,
+    AnalyzeOptions, DirectorySource, DockerArchiveSource, Engine, ImageSource, LocalEnvironment,
+    PreparedTarget, RegistrySource, TargetAnalysis, TargetSpec, open_local,
 };
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::sync::{Arc, OnceLock};
@@ -51,6 +54,18 @@ pub(crate) struct TargetFlags {
     /// Also scan files for secrets; their values are never shown
     #[arg(long)]
     pub(crate) secrets: bool,
+    /// Download the POMs that a Maven project needs, from the repositories in your settings.xml and from URL
+    #[arg(long, value_name = "URL", num_args = 0..=1, require_equals = true, default_missing_value = "")]
+    pub(crate) fetch_poms: Option<String>,
+    /// Run Maven, Gradle or dotnet in a copy of each project without a lock file. This runs the project's code
+    #[arg(long)]
+    pub(crate) run_build_tools: bool,
+    /// Whether build tools also run for unresolved development dependencies
+    #[arg(skip)]
+    pub(crate) has_development: bool,
+    /// Paths in a directory that are not read
+    #[arg(skip)]
+    pub(crate) omitted: Arc<BTreeSet<PathBuf>>,
     /// Whether to record the file list; set by the command, not by a flag
     #[arg(skip = true)]
     pub(crate) file_list: bool,
@@ -89,6 +104,27 @@ impl FromStr for Platforms {
 }
 
 impl TargetFlags {
+    /// For a command that does not have these flags.
+    pub(crate) fn unset() -> Self {
+        Self {
+            platform: None,
+            catalogers: None,
+            exclude: Vec::new(),
+            classifiers: ClassifierFlags::NONE,
+            secrets: false,
+            fetch_poms: None,
+            run_build_tools: false,
+            has_development: false,
+            omitted: Arc::default(),
+            file_list: false,
+            package_files: false,
+            on_pull: None,
+            partial_pull: false,
+            registry: RegistryFlags::DEFAULT,
+            cache: CacheFlags::OFF,
+        }
+    }
+
     /// Returns the platform for a command that reads a single image.
     fn one_platform(&self) -> Result<Option<Platform>, Failure> {
         match &self.platform {
@@ -247,7 +283,11 @@ pub(crate) async fn open(
         ResolvedTarget::Sbom(path, name) => return document(&path, &name),
         ResolvedTarget::Content(spec) => spec,
     };
-    let analysis = analyze(ui, &spec, flags).await?;
+    let mut analysis = analyze(ui, &spec, flags).await?;
+    if flags.run_build_tools {
+        analysis = with_build_tools(ui, &spec, flags, analysis).await?;
+    }
+
     let reference = if let TargetSpec::Registry(it) = &spec { Some(it.clone()) } else { None };
     let name = reference.as_ref().map_or_else(|| spec.to_string(), ToString::to_string);
     let mut notes = analysis.notes.clone();
@@ -274,6 +314,38 @@ pub(crate) async fn open(
         reference,
         attestations: None,
     })
+}
+
+/// Analyzes a copy of the target again, after the build tools have resolved its dependencies.
+async fn with_build_tools(
+    ui: Ui,
+    spec: &TargetSpec,
+    flags: &TargetFlags,
+    analysis: TargetAnalysis,
+) -> Result<TargetAnalysis, Failure> {
+    let files = build_tools::unresolved(&analysis.analysis.sbom, flags.has_development);
+
+    let workspace = match spec {
+        _ if files.is_empty() => return Ok(analysis),
+        TargetSpec::Directory(path) => {
+            Workspace::of_directory(path, &|it| flags.omitted.contains(it))?
+        }
+        TargetSpec::Revision(revision) => Workspace::of_revision(revision)?,
+        TargetSpec::Registry(_)
+        | TargetSpec::OciDir { .. }
+        | TargetSpec::OciArchive { .. }
+        | TargetSpec::DockerArchive { .. }
+        | TargetSpec::Engine { .. }
+        | TargetSpec::Git(_)
+        | TargetSpec::File(_) => {
+            return Err(Failure::usage("--run-build-tools needs a directory")
+                .hint("scan the project's directory"));
+        }
+    };
+    build_tools::resolve(ui, &workspace, &files).await;
+
+    let copy = TargetSpec::Directory(workspace.root.clone());
+    analyze(ui.muted(), &copy, flags).await
 }
 
 /// Returns the tag that `docker save` wrote into an archive. An archive on standard input has no
@@ -377,19 +449,23 @@ async fn source(
         TargetSpec::Directory(path) => {
             foreign::warn_about_maven(path);
             let source = DirectorySource::new(path.clone()).without(excluded.clone());
-            Arc::new(source.with_maven(environment::surroundings().maven))
+            let maven = poms::repository(flags.fetch_poms.as_deref())?;
+            Arc::new(source.omitting(Arc::clone(&flags.omitted)).with_maven(maven))
         }
         TargetSpec::OciDir { .. }
         | TargetSpec::OciArchive { .. }
         | TargetSpec::DockerArchive { .. }
         | TargetSpec::Engine { .. }
         | TargetSpec::Git(_)
+        | TargetSpec::Revision(_)
         | TargetSpec::File(_) => {
             if let TargetSpec::Git(location) = spec {
                 foreign::warn_about_git(&location.repository);
             }
 
-            let opened = open_local(spec.clone(), &environment::surroundings()).await?;
+            let maven = poms::repository(flags.fetch_poms.as_deref())?;
+            let surroundings = LocalEnvironment { maven, ..environment::surroundings() };
+            let opened = open_local(spec.clone(), &surroundings).await?;
             opened.expect("only registries are not local")
         }
     })

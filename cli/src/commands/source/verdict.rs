@@ -3,7 +3,7 @@
 use super::id;
 use crate::commands::image::verdict::{columns, incomplete, warn_about_problems};
 use crate::commands::scan::render::action_cell;
-use crate::commands::{fix, policy};
+use crate::commands::{fix_plan, policy};
 use crate::exit::{Exit, Failure};
 use crate::not_checked::{AllowedGaps, from_api};
 use crate::output::list::{ListOutput, column, whole, wide, wraps};
@@ -89,7 +89,8 @@ async fn check(session: &Session, client: &Client, args: &CheckArgs) -> Result<E
         let mut command = vec!["source", "fix", &args.source];
         command.extend(policy_id.iter().flat_map(|id| ["--policy", id]));
         let query = SourceFixPlanQuery { policy_id: policy_id.clone() };
-        fix::suggest(session, &command, client.call(GetSourceFixPlan { source_id, query })).await;
+        fix_plan::suggest(session, &command, client.call(GetSourceFixPlan { source_id, query }))
+            .await;
     }
     args.accepted.gate(args.gate, evaluation.status, &gaps)
 }

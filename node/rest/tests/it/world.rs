@@ -237,6 +237,7 @@ fn sbom() -> Sbom {
         ],
         problems: Vec::new(),
         relationships: Vec::new(),
+        projects: Vec::new(),
     }
 }
 

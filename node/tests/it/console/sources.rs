@@ -2,6 +2,8 @@
 
 use super::{MARKUP, assert_is_page, links, node_with_image, start_node};
 use crate::imports::sbom;
+use kedge_artifact::project::{Direct, Edge, Manifest, Node, Project};
+use kedge_artifact::sbom::Sbom;
 use kedge_testkit::node::{Client, TestNode, TestResponse};
 use reqwest::StatusCode;
 use serde_json::json;
@@ -135,4 +137,35 @@ async fn unidentified_software_is_counted_and_named_with_the_entry_point_first()
     assert!(card.contains("121 executables"), "{card}");
     assert!(card.split("</li>").next().unwrap().contains("daemon"), "{card}");
     assert!(card.contains("The first 100 are shown"), "{card}");
+}
+
+#[tokio::test]
+async fn an_indirect_dependency_shows_its_path() {
+    let node = start_node().await;
+    let mut document = sbom("widget");
+    document["components"] = ["outer", "middle", "inner"]
+        .map(|name| json!({"type": "library", "name": name, "version": "1", "purl": format!("pkg:npm/{name}@1")}))
+        .into();
+
+    let imported = kedge_sbom::import(document.to_string().as_bytes()).unwrap();
+    let project_node = |name: &str, needs: Vec<Edge>| {
+        let package = imported.packages.iter().find(|package| package.name == name).unwrap();
+        Node { package: package.id.clone(), development: false, needs }
+    };
+    let edge = |index| Edge(index, String::new());
+    let direct = vec![Direct { edge: edge(0), development: false }];
+    let project = Project {
+        manifests: vec![Manifest { direct, ..Manifest::default() }],
+        nodes: vec![
+            project_node("outer", vec![edge(1)]),
+            project_node("middle", vec![edge(2)]),
+            project_node("inner", Vec::new()),
+        ],
+        ..Project::default()
+    };
+
+    let document = json!(Sbom { projects: vec![project], ..imported });
+    let path = uploaded_path(&upload(&node.admin, "shop", "1", &document.to_string()).await);
+    let text = page(&node, &format!("{path}?q=inner")).await;
+    assert!(text.contains(">via outer › middle<"), "{text}");
 }

@@ -18,8 +18,12 @@ use kedge_api::kedge::findings::GetSourceFindings;
 use kedge_api::kedge::fix_plan::{GetSourceFixPlan, SourceFixPlanQuery};
 use kedge_api::kedge::imports::ImportSource;
 use kedge_api::kedge::sources::ListSourceVerdicts;
+use kedge_artifact::project::ProjectIndex;
+use kedge_artifact::sbom::Sbom;
 use minijinja::value::Serde;
 use minijinja::{Value, context};
+use serde::Deserialize as _;
+use std::collections::BTreeMap;
 
 /// Maximum number of rows listed.
 const ROWS: usize = 200;
@@ -96,7 +100,20 @@ fn packages(visit: &Visit, sbom: &serde_json::Value) -> Value {
         texts.any(|text| text.to_lowercase().contains(&search))
     });
     let (packages, part) = Pagination::of(visit, matching.collect(), ROWS_MAX);
-    context! { package_count => all.len(), packages => Serde(packages), part => Serde(part) }
+    context! { package_count => all.len(), packages => Serde(packages), part => Serde(part), paths => Serde(paths(sbom)) }
+}
+
+/// Returns the path from a direct dependency to each indirect one, by `NAME VERSION`.
+fn paths(document: &serde_json::Value) -> BTreeMap<String, String> {
+    let sbom = document.get("projects").and_then(|_| Sbom::deserialize(document).ok());
+    let Some(sbom) = sbom else { return BTreeMap::new() };
+    let projects = ProjectIndex::of(&sbom);
+
+    let entries = sbom.packages.iter().map(|package| {
+        let key = format!("{} {}", package.name, package.version);
+        (key, projects.names_on_path(&package.id).join(" › "))
+    });
+    entries.filter(|(_, path)| !path.is_empty()).collect()
 }
 
 pub(crate) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {

@@ -53,3 +53,7 @@ pub(crate) fn spawn_group(command: &mut Command) -> io::Result<Child> {
 pub(crate) fn kill_group(child: &Child) {
     let _ = Command::new("taskkill").args(["/F", "/T", "/PID", &child.id().to_string()]).output();
 }
+
+pub(crate) fn create_file(path: &Path, _mode: u32) -> io::Result<File> {
+    File::create_new(path)
+}

@@ -23,17 +23,22 @@ use kedge_layers::entries::NewEntry;
 use kedge_layers::excluded::Excluded;
 use kedge_layers::layer::{LayerError, LayerFacts, Limits};
 use kedge_layers::limits::CHUNK_BYTES;
+use std::collections::BTreeSet;
 use std::fs::{File, Metadata};
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 /// Virtual file systems, whose files can be endless and contain no packages.
 const NOT_FILES: [&str; 3] = ["/proc", "/sys", "/dev"];
 
 /// A directory tree or a single file.
+#[derive(Clone)]
 pub struct DirectorySource {
     path: PathBuf,
     excluded: Excluded,
+    /// Relative paths that are skipped without a remark.
+    omitted: Arc<BTreeSet<PathBuf>>,
     maven: Option<MavenRepository>,
 }
 
@@ -41,13 +46,19 @@ impl DirectorySource {
     /// Creates a source for a directory or file without reading it.
     #[must_use]
     pub fn new(path: PathBuf) -> Self {
-        Self { path, excluded: Excluded::default(), maven: None }
+        Self { path, excluded: Excluded::default(), omitted: Arc::default(), maven: None }
     }
 
     /// Skips the excluded paths during the walk.
     #[must_use]
     pub fn without(self, excluded: Excluded) -> Self {
         Self { excluded, ..self }
+    }
+
+    /// Skips these relative paths, as if they did not exist.
+    #[must_use]
+    pub fn omitting(self, omitted: Arc<BTreeSet<PathBuf>>) -> Self {
+        Self { omitted, ..self }
     }
 
     /// Resolves the indirect dependencies of Maven projects from a local repository.
@@ -63,22 +74,7 @@ impl ImageSource for DirectorySource {
         _platform: Option<&'a Platform>,
     ) -> BoxFuture<'a, Result<Image, TargetError>> {
         let found = std::fs::metadata(&self.path).map_err(TargetError::file(&self.path));
-        let image = found.map(|_| Image {
-            kind: TargetKind::Directory,
-            manifest: None,
-            index: None,
-            config: None,
-            image_config: None,
-            platform: None,
-            layers: vec![LayerSource {
-                place: self.path.display().to_string(),
-                blob: None,
-                size: 0,
-                encoding: Encoding::Plain,
-                diff_id: None,
-            }],
-            notes: Vec::new(),
-        });
+        let image = found.map(|_| image_of_tree(self.path.display().to_string()));
         async { image }.boxed()
     }
 
@@ -86,13 +82,51 @@ impl ImageSource for DirectorySource {
         &'a self,
         _layer: &'a LayerSource,
     ) -> BoxFuture<'a, Result<LayerInput, TargetError>> {
-        let (path, excluded, maven) =
-            (self.path.clone(), self.excluded.clone(), self.maven.clone());
-        let walk = move |cancel: &Cancel, limits: &Limits| {
-            walk(&path, &excluded, maven.as_ref(), cancel, limits)
-        };
+        let source = self.clone();
+        let walk = move |cancel: &Cancel, limits: &Limits| walk(&source, cancel, limits);
         async { Ok(LayerInput::Walk(Box::new(walk))) }.boxed()
     }
+}
+
+/// Returns the image of a tree of files, which has one layer.
+pub(super) fn image_of_tree(place: String) -> Image {
+    let layer =
+        LayerSource { place, blob: None, size: 0, encoding: Encoding::Plain, diff_id: None };
+
+    Image {
+        kind: TargetKind::Directory,
+        manifest: None,
+        index: None,
+        config: None,
+        image_config: None,
+        platform: None,
+        layers: vec![layer],
+        notes: Vec::new(),
+    }
+}
+
+/// Returns a collector for a tree of files, in which each hard link is read as a separate file.
+pub(super) fn collector_of_tree(limits: &Limits) -> Collector {
+    let links = limits.links.clone().unwrap_or_default();
+    Collector::new(&Limits { links: Some(links), ..limits.clone() })
+}
+
+/// Ends a file. `buffer` has its content if the file is small.
+pub(super) fn end_file(collector: &mut Collector, path: &str, size: u64, buffer: &[u8]) {
+    let content = usize::try_from(size).ok().and_then(|size| buffer.get(..size));
+    let is_pointer = content.is_some_and(|content| content.starts_with(LFS_POINTER_START));
+
+    if is_pointer && lists_packages(path, size) {
+        collector.abandon_body("the file is a Git LFS pointer; run 'git lfs pull'");
+    } else {
+        collector.end_body();
+    }
+}
+
+/// Returns true if a file's name shows that it lists or contains packages.
+pub(super) fn lists_packages(path: &str, size: u64) -> bool {
+    let reader = Selection::directory().select(path, 0o644, size);
+    reader.is_some_and(|reader| !matches!(reader, SelectedReader::Binary))
 }
 
 /// Source: `docs/spec.md` in Git LFS.
@@ -101,27 +135,26 @@ const LFS_POINTER_START: &[u8] = b"version https://git-lfs.github.com/spec/v1\n"
 struct Walker<'a> {
     root: &'a Path,
     excluded: &'a Excluded,
+    omitted: &'a BTreeSet<PathBuf>,
     cancel: &'a Cancel,
     collector: Collector,
     buffer: Vec<u8>,
 }
 
 fn walk(
-    root: &Path,
-    excluded: &Excluded,
-    maven: Option<&MavenRepository>,
+    source: &DirectorySource,
     cancel: &Cancel,
     limits: &Limits,
 ) -> Result<LayerFacts, TargetError> {
+    let DirectorySource { path: root, excluded, omitted, maven } = source;
     let found = std::fs::metadata(root).map_err(TargetError::file(root))?;
-    // In a directory, each hard link is read as a separate file.
-    let links = limits.links.clone().unwrap_or_default();
-    let limits = Limits { links: Some(links), ..limits.clone() };
+
     let mut walker = Walker {
         root: if found.is_dir() { root } else { root.parent().unwrap_or(root) },
         excluded,
+        omitted,
         cancel,
-        collector: Collector::new(&limits),
+        collector: collector_of_tree(limits),
         buffer: vec![0; CHUNK_BYTES],
     };
     if found.is_dir() {
@@ -133,7 +166,7 @@ fn walk(
     }
     let over = |error| TargetError::layer(0, &root.display().to_string(), error);
     walker.collector.check().map_err(over)?;
-    Ok(walker.collector.finish_with(maven.map(|it| it as &dyn LocalRepository)))
+    Ok(walker.collector.finish_with(maven.as_ref().map(|it| it as &dyn LocalRepository)))
 }
 
 impl Walker<'_> {
@@ -159,7 +192,10 @@ impl Walker<'_> {
             for child in children {
                 let inside = self.relative(&child);
                 let is_made_up = NOT_FILES.iter().any(|made_up| child == Path::new(made_up));
-                if is_made_up || self.excluded.matches(&inside) {
+                if is_made_up
+                    || self.excluded.matches(&inside)
+                    || self.omitted.contains(Path::new(&inside))
+                {
                     continue;
                 }
                 let is_directory = self.child(&child)?;
@@ -232,27 +268,15 @@ impl Walker<'_> {
         let fail = |source: LayerError| TargetError::layer(0, &path.display().to_string(), source);
         if wanted.map_err(fail)? {
             match self.body(path, found) {
-                Ok(()) if self.is_lfs_pointer(path, found) => {
-                    self.collector
-                        .abandon_body("the file is a Git LFS pointer; run 'git lfs pull'");
+                Ok(()) => {
+                    let inside = self.relative(path);
+                    end_file(&mut self.collector, &inside, found.len(), &self.buffer);
                 }
-                Ok(()) => self.collector.end_body(),
                 Err(_) if self.cancel.is_set() => return Err(TargetError::Cancelled),
                 Err(error) => self.collector.abandon_body(&error.to_string()),
             }
         }
         Ok(())
-    }
-
-    /// Returns true if the file that was just read only stands for a file that lists or contains packages.
-    fn is_lfs_pointer(&self, path: &Path, found: &Metadata) -> bool {
-        let content = usize::try_from(found.len()).ok().and_then(|size| self.buffer.get(..size));
-        if !content.is_some_and(|content| content.starts_with(LFS_POINTER_START)) {
-            return false;
-        }
-
-        let reader = Selection::directory().select(&self.relative(path), 0o644, found.len());
-        reader.is_some_and(|reader| !matches!(reader, SelectedReader::Binary))
     }
 
     fn body(&mut self, path: &Path, found: &Metadata) -> io::Result<()> {

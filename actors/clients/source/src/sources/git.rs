@@ -2,7 +2,7 @@
 //!
 //! Uses the installed `git`, because a Git library with HTTP and SSH support would be larger than
 //! all other sources together. It runs without hooks, user or system configuration, prompts or
-//! remote submodules. It may use only HTTPS, SSH and local paths, fetches one commit, and has limits on
+//! submodules. It may use only HTTPS, SSH and local paths, fetches one commit, and has limits on
 //! time and disk space.
 
 use crate::error::TargetError;
@@ -29,24 +29,12 @@ pub struct GitLocation {
     pub repository: String,
     /// Branch, tag or commit; `None`: HEAD.
     pub revision: Option<String>,
-    /// The directory or file to read, relative to the repository. It is empty if the revision
-    /// lacks it.
-    pub path: PathBuf,
-    /// Whether to add the submodules that are checked out in a local repository. No URL in
-    /// `.gitmodules` is used.
-    pub has_submodules: bool,
 }
 
 impl GitLocation {
     #[must_use]
     pub fn new(repository: &str, revision: Option<&str>) -> Self {
-        let revision = revision.map(str::to_owned);
-        Self {
-            repository: repository.to_owned(),
-            revision,
-            path: PathBuf::new(),
-            has_submodules: false,
-        }
+        Self { repository: repository.to_owned(), revision: revision.map(str::to_owned) }
     }
 }
 
@@ -110,25 +98,10 @@ fn check_out(
     let tree = folder.path().join("tree");
     fs::create_dir(&tree).map_err(|error| failed(place, error.to_string()))?;
     let git = Git { place, environment, tree: &tree, deadline: Instant::now() + GIT_TIMEOUT };
-    let local = place.has_submodules.then(|| Path::new(&place.repository));
-    let commit = git.check_out(&source, revision, local)?;
+    let commit = git.check_out(&source, revision)?;
     git.remove_metadata()?;
 
-    let part = part_of(&tree, &place.path).map_err(|error| failed(place, error.to_string()))?;
-    Ok(Checkout { inner: DirectorySource::new(part), commit, _directory: folder })
-}
-
-/// Returns `path` in a checkout, or an empty directory if it is missing or links to another place.
-fn part_of(tree: &Path, path: &Path) -> io::Result<PathBuf> {
-    let tree = fs::canonicalize(tree)?;
-    if let Ok(part) = fs::canonicalize(tree.join(path))
-        && part.starts_with(&tree)
-    {
-        return Ok(part);
-    }
-
-    let empty = tree.with_file_name("empty");
-    fs::create_dir(&empty).map(|()| empty)
+    Ok(Checkout { inner: DirectorySource::new(tree), commit, _directory: folder })
 }
 
 /// Validates the repository and returns the URL to pass to `git`.
@@ -155,11 +128,6 @@ fn source(place: &GitLocation) -> Result<String, TargetError> {
     Err(failed(place, "expected a directory or an https, ssh or file URL"))
 }
 
-struct Submodule {
-    path: String,
-    commit: String,
-}
-
 struct Git<'a> {
     place: &'a GitLocation,
     environment: &'a [(String, String)],
@@ -168,13 +136,8 @@ struct Git<'a> {
 }
 
 impl Git<'_> {
-    /// Returns the commit. `local` is the working directory that has the submodules.
-    fn check_out(
-        &self,
-        source: &str,
-        revision: &str,
-        local: Option<&Path>,
-    ) -> Result<String, TargetError> {
+    /// Returns the commit.
+    fn check_out(&self, source: &str, revision: &str) -> Result<String, TargetError> {
         self.run(&["init", "--quiet", "--template="])?;
         let mut fetch =
             vec!["fetch", "--quiet", "--depth=1", "--no-tags", "--no-recurse-submodules"];
@@ -185,49 +148,12 @@ impl Git<'_> {
         fetch.extend(["--", source, revision]);
         self.run(&fetch)?;
         self.run(&["checkout", "--quiet", "--detach", "FETCH_HEAD"])?;
-
-        if let Some(local) = local {
-            self.add_submodules(local)?;
-        }
-
         self.run(&["rev-parse", "HEAD"])
     }
 
     fn remove_metadata(&self) -> Result<(), TargetError> {
         let removed = fs::remove_dir_all(self.tree.join(".git"));
         removed.map_err(|error| failed(self.place, error.to_string()))
-    }
-
-    fn submodules(&self) -> Vec<Submodule> {
-        let list = ["config", "--blob", "HEAD:.gitmodules", "--get-regexp", r"\.path$"];
-        let lines = self.run(&list).unwrap_or_default();
-        let paths = lines.lines().filter_map(|line| Some(line.split_once(".path ")?.1));
-
-        // Only the tree proves that the path is a submodule, and so inside the checkout.
-        let find = |path: &str| {
-            let entry =
-                self.run(&["--literal-pathspecs", "ls-tree", "-z", "HEAD", "--", path]).ok()?;
-            let (commit, name) = entry.strip_prefix("160000 commit ")?.split_once('\t')?;
-
-            let submodule = Submodule { path: path.to_owned(), commit: commit.to_owned() };
-            (name.strip_suffix('\0') == Some(path)).then_some(submodule)
-        };
-        paths.filter_map(find).collect()
-    }
-
-    fn add_submodules(&self, local: &Path) -> Result<(), TargetError> {
-        for Submodule { path, commit } in self.submodules() {
-            let repository = local.join(&path);
-            if !repository.join(".git").exists() {
-                continue;
-            }
-
-            let source = source(&GitLocation::new(&repository.to_string_lossy(), None))?;
-            let git = Git { tree: &self.tree.join(&path), ..*self };
-            git.check_out(&source, &commit, Some(&repository))?;
-            git.remove_metadata()?;
-        }
-        Ok(())
     }
 
     /// Runs a git command and returns its trimmed output.
@@ -289,17 +215,19 @@ impl Git<'_> {
         if status.success() {
             return Ok(read_output(child.stdout.take()));
         }
-        let words = read_output(child.stderr.take());
-
-        // General advice follows the cause.
-        let lines: Vec<&str> = words.lines().collect();
-        let fatal_index = lines.iter().position(|line| line.starts_with("fatal:"));
-        let cause = lines[..fatal_index.map_or(lines.len(), |index| index + 1)].join(" ");
-        let cause = if cause.is_empty() { "git failed" } else { &cause };
-
-        let text: String = cause.chars().filter(|c| !c.is_control()).take(500).collect();
-        Err(failed(self.place, without_password(&text)))
+        Err(failed(self.place, cause(&read_output(child.stderr.take()))))
     }
+}
+
+/// Returns the cause in git's error output, without the general advice that follows it.
+pub(super) fn cause(errors: &str) -> String {
+    let lines: Vec<&str> = errors.lines().collect();
+    let fatal_index = lines.iter().position(|line| line.starts_with("fatal:"));
+    let cause = lines[..fatal_index.map_or(lines.len(), |index| index + 1)].join(" ");
+    let cause = if cause.is_empty() { "git failed" } else { &cause };
+
+    let text: String = cause.chars().filter(|c| !c.is_control()).take(500).collect();
+    without_password(&text)
 }
 
 /// Reads git's output. With these options it is far smaller than a pipe's buffer.

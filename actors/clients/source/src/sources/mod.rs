@@ -3,8 +3,9 @@
 //!
 //! `open` and `open_local` select the source for a parsed target. `spool` and `unpack` turn a
 //! streamed or compressed archive into a seekable file, and `maven` reads the user's local Maven
-//! repository.
+//! repository. `checkout` queries a local Git repository, and `revision` reads one of its commits.
 
+mod checkout;
 mod directory;
 mod docker_archive;
 mod engine;
@@ -12,10 +13,12 @@ mod git;
 mod layout;
 mod maven;
 mod registry;
+mod revision;
 mod spool;
 mod submodules;
 pub(crate) mod unpack;
 
+pub use checkout::Checkout;
 pub use directory::DirectorySource;
 pub use docker_archive::DockerArchiveSource;
 pub use engine::selection::EngineSettings;
@@ -25,6 +28,7 @@ pub use git::{GitLocation, from_git};
 pub use layout::{OciArchiveSource, OciLayoutSource};
 pub use maven::MavenRepository;
 pub use registry::RegistrySource;
+pub use revision::Revision;
 pub use spool::from_stream;
 
 use crate::archive;
@@ -80,6 +84,7 @@ pub async fn open_local(
             from_git(place, surroundings.git_environment.clone(), surroundings.maven.clone())
                 .await?
         }
+        TargetSpec::Revision(revision) => revision.open(surroundings.maven.clone()),
         TargetSpec::Directory(path) | TargetSpec::File(path) => {
             Arc::new(DirectorySource::new(path).with_maven(surroundings.maven.clone()))
         }

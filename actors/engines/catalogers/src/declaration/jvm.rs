@@ -84,6 +84,14 @@ fn subproject_blocks(code: &str) -> Vec<Range<usize>> {
     blocks
 }
 
+/// Returns true for the script that builds a project's own plugins. Like those of `classpath`, its dependencies run
+/// only in the build.
+pub(super) fn builds_plugins(path: &str) -> bool {
+    let mut names = path.rsplit('/');
+    names.next().is_some_and(|name| matches!(name, "build.gradle" | "build.gradle.kts"))
+        && names.take(2).any(|directory| matches!(directory, "buildSrc" | "build-logic"))
+}
+
 pub(super) fn gradle(text: &str) -> Declaration {
     let code = code(text);
     let variables = variables(&code);

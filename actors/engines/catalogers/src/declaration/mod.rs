@@ -64,6 +64,14 @@ impl Declaration {
         Self { is_partial: true, ..Self::default() }
     }
 
+    fn for_development(self) -> Self {
+        let has_development = self.has_development || self.has_run_time_dependencies();
+        let pinned =
+            self.pinned.into_iter().map(|package| Package { development: true, ..package });
+
+        Self { pinned: pinned.collect(), has_development, ..Self::default() }
+    }
+
     /// Returns true if the project needs other packages at run time.
     #[must_use]
     pub fn has_run_time_dependencies(&self) -> bool {
@@ -136,6 +144,7 @@ pub(crate) fn of(
         "Gemfile" | "gems.rb" => ruby::gemfile(&text, direct),
         "mix.exs" => mix(&text, direct),
         "build.sbt" => jvm::sbt(&text),
+        _ if jvm::builds_plugins(file.path) => jvm::gradle(&text).for_development(),
         _ if name.ends_with(".gradle") || name.ends_with(".gradle.kts") => jvm::gradle(&text),
         _ if name.ends_with(".versions.toml") => toml(jvm::version_catalog),
         _ if name.ends_with(".gemspec") => ruby::gemspec(name, &text),

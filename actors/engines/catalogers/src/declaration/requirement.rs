@@ -2,8 +2,7 @@
 //! Together they show whether the lock file is out of date.
 
 use kedge_artifact::package::PackageKind;
-use kedge_version::Scheme;
-use kedge_version::constraint::satisfies;
+use kedge_version::declared;
 use serde::{Deserialize, Serialize};
 
 /// A runtime dependency that an up-to-date lock file has.
@@ -23,7 +22,7 @@ pub struct Requirement {
 impl Requirement {
     pub(crate) fn new(name: &str, range: &str) -> Self {
         let name = crate::text::cut(name);
-        let range = crate::text::cut(range.trim());
+        let range = crate::text::cut(&crate::places::without_user(range.trim()));
 
         Self { name, range, ..Self::default() }
     }
@@ -32,35 +31,7 @@ impl Requirement {
     /// addresses cannot be compared.
     #[must_use]
     pub fn allows(&self, kind: PackageKind, version: &str) -> bool {
-        let version = version.trim_start_matches('v');
-        let release = version.split(|c: char| !c.is_ascii_digit() && c != '.').next();
-        let release = release.unwrap_or_default().trim_end_matches('.');
-        let is_branch = release.is_empty() || version.ends_with("-dev");
-
-        let Some(scheme) = self.scheme(kind).filter(|_| !is_branch && !self.range.is_empty())
-        else {
-            return true;
-        };
-
-        // Lock files add a platform to a version, and package managers differ on prereleases.
-        [version, release].iter().any(|it| satisfies(scheme, it, &self.range).unwrap_or(true))
-    }
-
-    fn scheme(&self, kind: PackageKind) -> Option<Scheme> {
-        let is_of_poetry = self.range.contains('^') || self.range.replace("~=", "").contains('~');
-
-        [
-            // Poetry's caret and tilde have the same meaning as Conan's.
-            (PackageKind::Python, if is_of_poetry { Scheme::Conan } else { Scheme::Pep440 }),
-            (PackageKind::Npm, Scheme::Npm),
-            (PackageKind::Rust, Scheme::Semver),
-            (PackageKind::Composer, Scheme::Composer),
-            (PackageKind::Nuget, Scheme::Nuget),
-            (PackageKind::Gem, Scheme::Gem),
-            (PackageKind::Hex, Scheme::Hex),
-        ]
-        .into_iter()
-        .find_map(|(known, scheme)| (known == kind).then_some(scheme))
+        declared::allows(kind.purl_type(), &self.range, version).unwrap_or(true)
     }
 }
 

@@ -5,11 +5,10 @@
 //! Source: NuGet/NuGet.Client, src/NuGet.Core/NuGet.ProjectModel/LockFile.
 
 use super::{Edges, listed};
-use crate::development::{self, DirectDependency};
+use crate::development;
 use crate::listing::{self, Listing, json, limits::LOCK_BYTES_MAX};
 use crate::places::file_name;
 use crate::{CatalogResult, Cataloger, CatalogerInput, Reads, Want};
-use kedge_artifact::package::Package;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use std::collections::{HashMap, HashSet};
@@ -18,7 +17,7 @@ pub(crate) const CATALOGER: Cataloger = Cataloger {
     name: "nuget-assets",
     about: ".NET packages of restored projects: project.assets.json",
     reads: Reads::Declared,
-    version: 2,
+    version: 3,
     endings: &["project.assets.json"],
     wants,
     catalog,
@@ -83,11 +82,10 @@ fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
             None => lock.degraded("nuget_assets_entry_malformed", format_args!("{target:?}")),
         }
     }
-    let found = lock.finish();
-    let asked =
-        document.project.map(|project| direct_dependencies(&project, &found)).unwrap_or_default();
-    let mut found = development::mark(found, &asked);
-    if asked.iter().any(|one| !one.development) {
+
+    let has_runtime_reference = document.project.is_some_and(|it| add_roots(&mut lock, &it));
+    let mut found = development::mark_by_roots(lock.finish());
+    if has_runtime_reference {
         for index in running {
             found.packages[index as usize].development = false;
         }
@@ -95,10 +93,11 @@ fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
     found
 }
 
-/// Returns the project's direct references.
-fn direct_dependencies(project: &Project<'_>, found: &CatalogResult) -> Vec<DirectDependency> {
-    let names: HashMap<String, &Package> =
-        found.packages.iter().map(|package| (package.name.to_ascii_lowercase(), package)).collect();
+/// Records the project's direct references. Returns true if one of them is needed at run time.
+fn add_roots(lock: &mut Listing, project: &Project<'_>) -> bool {
+    let indexes = lock.indexes_by_name().into_iter();
+    let indexes: HashMap<String, u32> =
+        indexes.map(|(name, index)| (name.to_ascii_lowercase(), index)).collect();
     let frameworks = project.frameworks.0.iter();
     let frameworks = frameworks.filter_map(|(_, raw)| json::member::<Framework<'_>>(raw));
     let references: Vec<(String, bool)> = frameworks
@@ -111,10 +110,16 @@ fn direct_dependencies(project: &Project<'_>, found: &CatalogResult) -> Vec<Dire
         })
         .collect();
     let is_of_tests = references.iter().any(|(name, _)| name == "microsoft.net.test.sdk");
-    let asked = references.iter().filter_map(|(name, is_private)| {
-        Some(DirectDependency::of(names.get(name)?, is_of_tests || *is_private))
-    });
-    asked.collect()
+
+    let mut has_runtime_reference = false;
+    for (name, is_private) in &references {
+        let Some(index) = indexes.get(name) else { continue };
+        let development = is_of_tests || *is_private;
+
+        lock.root("", *index, "", development);
+        has_runtime_reference |= !development;
+    }
+    has_runtime_reference
 }
 
 /// Adds the packages of one target. Packages that are deployed with the application are also

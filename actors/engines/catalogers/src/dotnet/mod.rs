@@ -36,6 +36,8 @@ pub(crate) fn listed(name: &str, version: &str) -> Option<Package> {
 struct Edges<'a> {
     by_name: HashMap<String, u32>,
     dependencies: Vec<(u32, Cow<'a, str>)>,
+    /// The runtime dependencies of the project, and of the projects that it references.
+    roots: Vec<Cow<'a, str>>,
 }
 
 impl Edges<'_> {
@@ -44,6 +46,10 @@ impl Edges<'_> {
     }
 
     fn connect(self, lock: &mut Listing) {
+        for index in self.roots.iter().filter_map(|it| self.by_name.get(&it.to_ascii_lowercase())) {
+            lock.root("", *index, "", false);
+        }
+
         for (from, name) in self.dependencies {
             if let Some(to) = self.by_name.get(&name.to_ascii_lowercase()) {
                 lock.need(from, *to);

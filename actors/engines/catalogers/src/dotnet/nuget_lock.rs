@@ -15,7 +15,7 @@ pub(crate) const CATALOGER: Cataloger = Cataloger {
     name: "nuget-lock",
     about: "locked .NET packages: packages.lock.json, packages.*.lock.json",
     reads: Reads::Declared,
-    version: 1,
+    version: 2,
     endings: &[".lock.json"],
     wants,
     catalog,
@@ -71,7 +71,9 @@ fn read_framework(lock: &mut Listing, rows: json::Rows<'_>) {
             continue;
         };
         // Another project of the same solution.
-        if entry.kind.is_some_and(|kind| kind.0.eq_ignore_ascii_case("project")) {
+        let kind = entry.kind.map(|kind| kind.0.to_ascii_lowercase()).unwrap_or_default();
+        if kind == "project" {
+            edges.roots.extend(json::names(entry.dependencies));
             continue;
         }
         let Some(version) = entry.resolved else {
@@ -87,6 +89,7 @@ fn read_framework(lock: &mut Listing, rows: json::Rows<'_>) {
         };
         let Some(index) = lock.add(package) else { continue };
         edges.put(&name, index);
+        edges.roots.extend((kind == "direct").then_some(name));
         edges
             .dependencies
             .extend(json::names(entry.dependencies).into_iter().map(|name| (index, name)));

@@ -10,6 +10,7 @@
 use super::listed;
 use crate::declaration::requirement::Requirement;
 use crate::declaration::{Declaration, Usage};
+use crate::fingerprint::msbuild::Lines;
 use crate::listing::xml::{self, Element};
 use crate::listing::{self, Listing, json, limits::TEXT_BYTES_MAX};
 use crate::places::file_name;
@@ -22,7 +23,7 @@ pub(crate) const CATALOGER: Cataloger = Cataloger {
     about: ".NET packages of projects: *.csproj, *.fsproj, *.vbproj, Directory.Build.props, \
             *Packages.props",
     reads: Reads::Declared,
-    version: 3,
+    version: 4,
     endings: &ENDINGS,
     wants,
     catalog,
@@ -153,13 +154,27 @@ pub(crate) fn catalog_all(files: &[CatalogerInput<'_>]) -> Vec<CatalogResult> {
         Ok(_) => Err("root element is not 'Project'".to_owned()),
         Err(what) => Err(what),
     };
-    let read = files.iter().map(|file| (file.path, read(file)));
-    let documents: Vec<Result<Document<'_>, String>> =
-        read.map(|(path, root)| root.map(|root| Document::read(path, &root))).collect();
+
+    // An imported file is only part of the fingerprints.
+    let is_cataloged = |file: &CatalogerInput<'_>| wants(file.path, 0, 0) != Want::No;
+    let roots: Vec<_> = files.iter().map(|file| is_cataloged(file).then(|| read(file))).collect();
+    let documents: Vec<Option<Document<'_>>> = (files.iter().zip(&roots))
+        .map(|(file, root)| Some(Document::read(file.path, root.as_ref()?.as_ref().ok()?)))
+        .collect();
+
     let tree = Tree::of(&documents, files);
-    let found = files.iter().zip(&documents).map(|(file, document)| match document {
-        Ok(document) => tree.catalog(file.path, document),
-        Err(what) => listing::malformed(file.path, "nuget_props_malformed", what),
+    let is_for_development = |element: &Element| tree.is_for_development(element);
+    let shared = Lines::of_shared(files, &is_for_development);
+
+    let found = files.iter().zip(&roots).zip(&documents).map(|((file, root), document)| {
+        match (root, document) {
+            (Some(Ok(root)), Some(document)) => CatalogResult {
+                fingerprint: shared.with(root, &is_for_development),
+                ..tree.catalog(file.path, document)
+            },
+            (Some(Err(what)), _) => listing::malformed(file.path, "nuget_props_malformed", what),
+            _ => CatalogResult::default(),
+        }
     });
     found.collect()
 }
@@ -173,10 +188,10 @@ struct Tree<'a> {
 }
 
 impl<'a> Tree<'a> {
-    fn of(documents: &'a [Result<Document<'a>, String>], files: &[CatalogerInput<'_>]) -> Self {
+    fn of(documents: &'a [Option<Document<'a>>], files: &[CatalogerInput<'_>]) -> Self {
         let mut tree = Self { shared: HashMap::new(), referenced: HashMap::new() };
         for (document, file) in documents.iter().zip(files) {
-            let Ok(document) = document else { continue };
+            let Some(document) = document else { continue };
             let is_shared = !file.path.to_ascii_lowercase().ends_with("proj");
             if is_shared {
                 tree.shared.entry(document.directory).or_default().push(document);
@@ -188,6 +203,18 @@ impl<'a> Tree<'a> {
             }
         }
         tree
+    }
+
+    /// Returns true for the item of a package that only tests and tools use. With transitive pinning, a
+    /// central version also applies to packages that no project references.
+    fn is_for_development(&self, element: &Element) -> bool {
+        let Some(item) = read_item(element, true) else { return false };
+        let pins = |document: &&Document<'_>| {
+            document.properties.contains_key("centralpackagetransitivepinningenabled")
+        };
+        let is_pinned = item.usage == Use::Version && self.shared.values().flatten().any(pins);
+
+        !is_pinned && self.referenced.get(&item.name.to_ascii_lowercase()) == Some(&true)
     }
 
     /// Yields a file and then the files it inherits from, nearest first.
@@ -215,21 +242,23 @@ impl<'a> Tree<'a> {
             let version = version.and_then(|version| self.resolved(version, document));
             let version = version.as_deref().and_then(exact);
             let package = stated.zip(version).and_then(|(it, version)| listed(&it.name, version));
-            let Some(package) = package else {
-                lock.without_version(PackageKind::Nuget, &item.name);
-                continue;
-            };
             let development = match item.usage {
                 Use::Version => self.referenced.get(&key) == Some(&true),
                 Use::Reference => document.is_of_tests,
                 Use::Tool => true,
+            };
+            let Some(package) = package else {
+                lock.without_version_of(PackageKind::Nuget, &item.name, development);
+                continue;
             };
             if item.usage == Use::Reference && !development {
                 // NuGet's version is a minimum.
                 let range = format!(">={}", package.version);
                 declaration.require(Requirement::new(&package.name, &range), Usage::Conditional);
             }
-            lock.put(Package { development, ..package });
+            if let Some(index) = lock.add(Package { development, ..package }) {
+                lock.root("", index, "", development);
+            }
         }
         // The references are only the direct dependencies.
         declaration.is_partial = !document.is_of_tests

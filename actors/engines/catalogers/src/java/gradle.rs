@@ -4,20 +4,22 @@
 //!
 //! Format: docs.gradle.org, "Locking Versions". Each line is
 //! `group:artifact:version=configurations`. The line `empty=` lists the configurations without
-//! dependencies.
+//! dependencies. The lock files that `kedgectl` generates also have the graph, in lines
+//! `#needs FROM TO`. For a direct dependency, `FROM` is a configuration.
 
 use super::listed;
 use crate::listing::{Listing, json, limits::TEXT_BYTES_MAX, malformed, xml};
 use crate::places::{file_name, is_named};
 use crate::{CatalogResult, Cataloger, CatalogerInput, Reads, Want};
 use kedge_artifact::package::Package;
+use std::collections::HashMap;
 
 pub(crate) const CATALOGER: Cataloger = Cataloger {
     name: "gradle-lock",
     about: "Java libraries locked by Gradle: *gradle.lockfile, gradle/dependency-locks/*.lockfile, \
             gradle/verification-metadata.xml",
     reads: Reads::Declared,
-    version: 3,
+    version: 4,
     endings: &[".lockfile", "verification-metadata.xml"],
     wants,
     catalog,
@@ -40,6 +42,7 @@ fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
     }
     let mut lock = Listing::of(file.path);
     let own = file_name(file.path).trim_end_matches(".lockfile");
+    let mut indexes = HashMap::new();
     for line in content.lines().map(str::trim) {
         if line.is_empty() || line.starts_with('#') || line.starts_with("empty=") {
             continue;
@@ -54,10 +57,22 @@ fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
         match package {
             Some(package) => {
                 let development = configurations.split(',').all(is_test_configuration);
-                lock.put(Package { development, ..package });
+                indexes.extend(
+                    lock.add(Package { development, ..package }).map(|it| (coordinates, it)),
+                );
             }
             None => lock
                 .degraded("gradle_lock_line_malformed", format_args!("cannot parse line {line:?}")),
+        }
+    }
+
+    for (from, to) in
+        content.lines().filter_map(|line| line.strip_prefix("#needs ")?.split_once(' '))
+    {
+        match (indexes.get(from), indexes.get(to)) {
+            (Some(from), Some(to)) => lock.need(*from, *to),
+            (None, Some(to)) => lock.root("", *to, "", is_test_configuration(from)),
+            (_, None) => {}
         }
     }
     lock.finish()

@@ -12,8 +12,10 @@
 //! Format: maven.apache.org, "POM Reference" and "Introduction to the Dependency Mechanism".
 
 mod file;
+mod fingerprint;
 mod graph;
 mod model;
+pub mod settings;
 #[cfg(test)]
 mod tests;
 
@@ -37,7 +39,7 @@ pub const CATALOGER: Cataloger = Cataloger {
     name: "maven-pom",
     about: "Java libraries that a Maven project depends on: pom.xml",
     reads: Reads::Declared,
-    version: 5,
+    version: 6,
     endings: &["pom.xml"],
     wants,
     catalog,
@@ -73,7 +75,9 @@ pub(super) fn coordinates(bytes: &[u8]) -> Option<Coordinates> {
 
 /// Returns the project and the dependencies whose versions a `pom.xml` itself states.
 pub(super) fn declared(bytes: &[u8]) -> Vec<Package> {
-    catalog(CatalogerInput { path: "pom.xml", bytes }).packages
+    let Ok(pom) = Pom::parse(bytes).map(Rc::new) else { return Vec::new() };
+    let mut resolver = Resolver::new(&[("pom.xml", Rc::clone(&pom))], None);
+    project("pom.xml", pom, &mut resolver, &mut HashSet::new()).packages
 }
 
 /// The licenses that a `pom.xml` itself lists.
@@ -103,8 +107,14 @@ pub fn catalog_all(
         poms.iter().filter_map(|(path, pom)| Some((*path, pom.clone().ok()?))).collect();
     let mut resolver = Resolver::new(&readable, repository);
     let mut managed = HashSet::new();
+
+    // A fingerprint must not depend on what the repository has.
+    let mut tree_resolver = Resolver::new(&readable, None);
     let found = poms.into_iter().map(|(path, pom)| match pom {
-        Ok(pom) => project(path, pom, &mut resolver, &mut managed),
+        Ok(pom) => CatalogResult {
+            fingerprint: fingerprint::of(path, Rc::clone(&pom), &mut tree_resolver),
+            ..project(path, pom, &mut resolver, &mut managed)
+        },
         Err(what) => listing::malformed(path, "maven_pom_malformed", what),
     });
     found.collect()
@@ -169,8 +179,9 @@ fn project(
     }
     for (node, &index) in graph.nodes.iter().zip(&indexes) {
         let Some(index) = index else { continue };
-        if let Some(own) = own.filter(|_| node.parent.is_none()) {
-            lock.need(own, index);
+        if node.parent.is_none() {
+            lock.root("", index, "", node.is_development);
+            own.into_iter().for_each(|own| lock.need(own, index));
         }
         node.children
             .iter()

@@ -41,3 +41,6 @@ pub(crate) const XML_ATTRIBUTES_MAX: usize = 64;
 /// Names of unversioned packages kept per file, for lookup among the installed packages. Projects
 /// list a few hundred.
 pub(crate) const UNVERSIONED_MAX: usize = 2_000;
+
+/// Bytes of a declared version range. The longest known ones list about 20 major versions.
+pub(crate) const RANGE_BYTES_MAX: usize = 256;

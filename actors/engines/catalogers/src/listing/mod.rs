@@ -8,9 +8,12 @@ pub(super) mod json;
 pub(super) mod limits;
 pub(super) mod xml;
 
-use self::limits::{MESSAGE_BYTES_MAX, NEEDS_MAX, PACKAGES_MAX, TOML_MARKS_MAX, UNVERSIONED_MAX};
-use super::development::{DEPENDENCIES_CUT, Purpose};
+use self::limits::{
+    MESSAGE_BYTES_MAX, NEEDS_MAX, PACKAGES_MAX, RANGE_BYTES_MAX, TOML_MARKS_MAX, UNVERSIONED_MAX,
+};
+use super::development::{DEPENDENCIES_CUT, EdgeRange, LockedRoot, Purpose};
 use super::octets::{FileProblems, cut};
+use super::places::without_user;
 use super::{
     CatalogResult, DEVELOPMENT_NOT_READ, DEVELOPMENT_VERSION_NOT_EXACT, Need, ProvidedName,
     UnversionedPackage, VERSION_NOT_EXACT,
@@ -71,7 +74,7 @@ pub(super) struct Listing {
     by_purl: HashMap<String, u32>,
     needs: Vec<Need>,
     provides: Vec<ProvidedName>,
-    may_need: Vec<Need>,
+    purpose: Purpose,
     edges: HashSet<(u32, u32)>,
     /// Problem code and count for invalid entries.
     unusable: Option<(&'static str, usize)>,
@@ -98,7 +101,7 @@ impl Listing {
             by_purl: HashMap::new(),
             needs: Vec::new(),
             provides: Vec::new(),
-            may_need: Vec::new(),
+            purpose: Purpose::default(),
             edges: HashSet::new(),
             unusable: None,
             left_out: 0,
@@ -152,6 +155,10 @@ impl Listing {
         self.packages.get_mut(index as usize)
     }
 
+    pub(super) fn indexes_by_name(&self) -> HashMap<String, u32> {
+        self.packages.iter().map(|package| package.name.clone()).zip(0..).collect()
+    }
+
     pub(super) fn version_of(&self, index: u32) -> Option<&str> {
         self.packages.get(index as usize).map(|package| package.version.as_str())
     }
@@ -165,6 +172,28 @@ impl Listing {
         let (kind, name) = (target.kind, target.name.clone());
         let version = target.version.clone();
         self.push(Need { from, kind, any_of: vec![name], version });
+    }
+
+    /// Like [`Self::need`], with the declared range.
+    pub(super) fn need_within(&mut self, from: u32, to: u32, range: &str) {
+        let known_count = self.needs.len();
+        self.need(from, to);
+
+        let range = plain_range(range);
+        if self.needs.len() > known_count && !range.is_empty() {
+            self.purpose.ranges.push(EdgeRange { from, to, range });
+        }
+    }
+
+    /// Records a direct dependency of the project in the directory `member`.
+    pub(super) fn root(&mut self, member: &str, package: u32, range: &str, development: bool) {
+        if self.purpose.roots.len() >= NEEDS_MAX {
+            return self.lacks_edges();
+        }
+
+        let member = if member == "." { String::new() } else { text::cut(member) };
+        let range = plain_range(range);
+        self.purpose.roots.push(LockedRoot { member, package, range, development });
     }
 
     /// Adds a dependency on a package of the same kind, by name and optional pinned version.
@@ -182,10 +211,10 @@ impl Listing {
         let Some(kind) = self.packages.get(from as usize).map(|package| package.kind) else {
             return;
         };
-        match self.may_need.len() < NEEDS_MAX {
+        match self.purpose.may_need.len() < NEEDS_MAX {
             true => {
                 let (any_of, version) = (vec![name.to_owned()], String::new());
-                self.may_need.push(Need { from, kind, any_of, version });
+                self.purpose.may_need.push(Need { from, kind, any_of, version });
             }
             false => self.lacks_edges(),
         }
@@ -210,6 +239,7 @@ impl Listing {
 
     /// Adds an alternative name for a package.
     pub(super) fn provide(&mut self, package: u32, name: &str) {
+        let name = &*without_user(name);
         let known = |row: &ProvidedName| row.package == package && row.name == name;
         if !text::is_token(name) || self.provides.iter().rev().take(100).any(known) {
             return;
@@ -238,14 +268,15 @@ impl Listing {
     pub(super) fn without_version_of(&mut self, kind: PackageKind, name: &str, development: bool) {
         self.lacks_runtime_version |= !development;
         if self.left_out < UNVERSIONED_MAX {
-            self.unversioned.push(UnversionedPackage { kind, name: text::cut(name) });
+            self.unversioned
+                .push(UnversionedPackage { kind, name: text::cut(&without_user(name)) });
         }
         self.left_out += 1;
     }
 
     /// Reports an included file that is not in the scanned tree.
     pub(super) fn missing_include(&mut self, name: &str, development: bool) {
-        let (code, name) = ("include_not_read", super::places::without_user(name));
+        let (code, name) = ("include_not_read", without_user(name));
         let message = format!(
             "included file {name:?} was not read; scan a directory that contains both files"
         );
@@ -257,7 +288,7 @@ impl Listing {
 
     /// Reports that packages of the file may be missing.
     pub(super) fn degraded(&mut self, code: &str, message: impl Display) {
-        self.problems.degraded(code, cut(message.to_string(), MESSAGE_BYTES_MAX));
+        self.problems.degraded(code, cut(without_user(&message.to_string()), MESSAGE_BYTES_MAX));
     }
 
     pub(super) fn finish(mut self) -> CatalogResult {
@@ -285,13 +316,23 @@ impl Listing {
             packages: self.packages,
             needs: self.needs,
             provides: self.provides,
-            purpose: (!self.may_need.is_empty())
-                .then(|| Box::new(Purpose { may_need: self.may_need, ..Purpose::default() })),
+            purpose: (self.purpose != Purpose::default()).then(|| Box::new(self.purpose)),
             unversioned: self.unversioned,
             problems: self.problems.finish(),
             ..CatalogResult::default()
         }
     }
+}
+
+/// Returns a version range without npm's protocol and alias. A URL, a path or a catalog gives an empty text.
+pub(crate) fn plain_range(declared: &str) -> String {
+    let range = match declared.strip_prefix("npm:") {
+        Some(target) => target.rsplit('@').next().unwrap_or_default(),
+        None => declared,
+    };
+
+    let is_plain = range.len() <= RANGE_BYTES_MAX && !range.contains([':', '/', '#']);
+    if is_plain { range.trim().to_owned() } else { String::new() }
 }
 
 /// Returns the result for a file that cannot be parsed at all.

@@ -5,7 +5,7 @@
 //! dependencies. The older binary `bun.lockb` is not read.
 
 use super::names::{Source, is_local_directory, is_own_lock, is_version, listed, split};
-use crate::development::{self, DirectDependency};
+use crate::development;
 use crate::listing::limits::{LOCK_BYTES_MAX, NEEDS_MAX};
 use crate::listing::{self, Listing, json};
 use crate::{CatalogResult, Cataloger, CatalogerInput, Reads, Want};
@@ -20,7 +20,7 @@ pub(crate) const CATALOGER: Cataloger = Cataloger {
     name: "bun-lock",
     about: "Node modules locked by Bun: bun.lock",
     reads: Reads::Declared,
-    version: 3,
+    version: 4,
     endings: &["bun.lock"],
     wants,
     catalog,
@@ -93,28 +93,27 @@ fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
         dependents.extend(own.or(info).map(|info| (index, place.as_ref(), info)));
     }
     connect(&mut lock, &places, dependents);
-    let asked = direct_dependencies(&mut lock, &places, &document.workspaces);
-    development::mark(lock.finish(), &asked)
+    add_roots(&mut lock, &places, &document.workspaces);
+    development::mark_by_roots(lock.finish())
 }
 
-/// Returns the direct dependencies of the workspaces.
-fn direct_dependencies(
-    lock: &mut Listing,
-    places: &HashMap<&str, u32>,
-    workspaces: &json::Rows<'_>,
-) -> Vec<DirectDependency> {
-    let mut asked = Vec::new();
-    for info in workspaces.0.iter().filter_map(|(_, raw)| json::member::<Info<'_>>(raw)) {
+/// Records the direct dependencies of the workspaces.
+fn add_roots(lock: &mut Listing, places: &HashMap<&str, u32>, workspaces: &json::Rows<'_>) {
+    for (member, raw) in &workspaces.0 {
+        let Some(info) = json::member::<Info<'_>>(raw) else { continue };
         let place = json::string(info.name).unwrap_or_default();
+
         let running = [info.dependencies, info.optional_dependencies, info.peer_dependencies];
-        let running = running.into_iter().flat_map(json::names).map(|name| (name, false));
-        let developing = json::names(info.dev_dependencies).into_iter().map(|name| (name, true));
-        for (name, development) in running.chain(developing).take(NEEDS_MAX) {
-            let package = find(places, &place, &name).and_then(|index| lock.package(index));
-            asked.extend(package.map(|package| DirectDependency::of(package, development)));
+        let running = running.into_iter().flat_map(json::strings).map(|entry| (entry, false));
+        let developing =
+            json::strings(info.dev_dependencies).into_iter().map(|entry| (entry, true));
+
+        for ((name, range), development) in running.chain(developing).take(NEEDS_MAX) {
+            if let Some(index) = find(places, &place, &name) {
+                lock.root(member, index, &range, development);
+            }
         }
     }
-    asked
 }
 
 /// Adds the package for `name@version`. Returns its index, and its workspace entry if it has one.
@@ -164,13 +163,13 @@ fn connect(
     let mut left = NEEDS_MAX;
     for (from, place, info) in dependents {
         let lists = [info.dependencies, info.optional_dependencies, info.peer_dependencies];
-        for name in lists.into_iter().flat_map(json::names) {
+        for (name, range) in lists.into_iter().flat_map(json::strings) {
             if left == 0 {
                 return lock.lacks_edges();
             }
             left -= 1;
             if let Some(to) = find(places, place, &name) {
-                lock.need(from, to);
+                lock.need_within(from, to, &range);
             }
         }
     }

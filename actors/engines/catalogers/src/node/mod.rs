@@ -19,11 +19,13 @@ use crate::declaration::requirement::Requirement;
 use crate::declaration::{Declaration, Usage, is_exact};
 use crate::development::{DirectDependency, Purpose};
 use crate::limits::MANIFEST_BYTES_MAX;
-use crate::listing::json;
+use crate::listing::{json, plain_range};
+use crate::places::without_user;
 use crate::{CatalogResult, Cataloger, CatalogerInput, Need, Reads, Want};
-use crate::{evidence, text, workspace};
+use crate::{evidence, fingerprint, text, workspace};
 use kedge_artifact::package::{Package, PackageDetails, PackageKind};
 use kedge_artifact::problem::Problem;
+use kedge_artifact::project::Override;
 use kedge_artifact::provenance::Provenance;
 use serde_json::Value;
 use serde_json::value::RawValue;
@@ -33,7 +35,7 @@ pub(crate) const CATALOGER: Cataloger = Cataloger {
     name: "node",
     about: "installed Node modules: package.json",
     reads: Reads::Installed,
-    version: 7,
+    version: 8,
     endings: &["package.json"],
     wants,
     catalog,
@@ -41,6 +43,9 @@ pub(crate) const CATALOGER: Cataloger = Cataloger {
 
 /// Maximum dependencies per module. The longest known lists have about a thousand.
 const NEEDS_MAX: usize = 2_000;
+
+/// Maximum keys of a nested override. Real ones have up to four.
+const OVERRIDE_DEPTH_MAX: usize = 8;
 
 fn wants(path: &str, _mode: u32, _size: u64) -> Want {
     let is_manifest = path.ends_with("/package.json") || path == "package.json";
@@ -62,10 +67,13 @@ fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
             let asked = if is_project { direct_dependencies(&manifest) } else { Vec::new() };
             let workspaces = manifest.0.get("workspaces").copied().filter(|_| is_project);
             let workspaces = workspace::patterns(workspaces);
-            let purpose = (!asked.is_empty() || !workspaces.is_empty())
-                .then(|| Box::new(Purpose { asked, workspaces, ..Purpose::default() }));
+            let overrides = if is_project { overrides(&manifest) } else { Vec::new() };
+            let purpose = Purpose { asked, workspaces, overrides, ..Purpose::default() };
+            let purpose = (purpose != Purpose::default()).then(|| Box::new(purpose));
             let declaration = is_project.then(|| declaration(&manifest).into_field()).flatten();
-            let found = CatalogResult { purpose, declaration, ..CatalogResult::default() };
+            let fingerprint = is_project.then(|| fingerprint::of_manifest(file)).flatten();
+            let found =
+                CatalogResult { purpose, declaration, fingerprint, ..CatalogResult::default() };
             let Some(package) = package(&manifest, file.path) else { return found };
             CatalogResult { packages: vec![package], needs: needs(&manifest), ..found }
         }
@@ -128,7 +136,9 @@ fn package(manifest: &Manifest<'_>, path: &str) -> Option<Package> {
     Some(Package {
         licenses: licenses(manifest),
         origin: manifest.value("author").and_then(|author| person(&author)),
-        details: PackageDetails::Npm { homepage: text::cut(&homepage.unwrap_or_default()) },
+        details: PackageDetails::Npm {
+            homepage: text::cut(&without_secret(homepage.unwrap_or_default())),
+        },
         ..package
     })
 }
@@ -182,7 +192,7 @@ fn direct_dependencies(manifest: &Manifest<'_>) -> Vec<DirectDependency> {
     for (list, development) in lists {
         for (name, range) in json::strings(manifest.0.get(list).copied()) {
             if asked.len() < NEEDS_MAX && is_name(&name) {
-                let descriptor = format!("{name}@{range}").replacen("@npm:", "@", 1);
+                let descriptor = without_user(&format!("{name}@{range}").replacen("@npm:", "@", 1));
                 let (kind, any_of) = (PackageKind::Npm, vec![descriptor, name.into_owned()]);
                 asked.push(DirectDependency { kind, any_of, version: String::new(), development });
             }
@@ -229,6 +239,47 @@ fn declaration(manifest: &Manifest<'_>) -> Declaration {
         declaration.overridden.extend(selectors.map(|(selector, _)| overridden_name(selector)));
     }
     declaration
+}
+
+/// Returns the ranges that the overrides of npm and pnpm, and Yarn's resolutions, force.
+fn overrides(manifest: &Manifest<'_>) -> Vec<Override> {
+    let of_pnpm = manifest.value("pnpm").and_then(|mut it| Some(it.get_mut("overrides")?.take()));
+    let lists = [
+        (&["overrides"][..], manifest.value("overrides")),
+        (&["resolutions"], manifest.value("resolutions")),
+        (&["pnpm", "overrides"], of_pnpm),
+    ];
+
+    let mut overrides = Vec::new();
+    for (keys, list) in lists {
+        let mut keys = keys.iter().map(|key| (*key).to_owned()).collect();
+        add_overrides(&list.unwrap_or_default(), &mut keys, &mut overrides);
+    }
+    overrides
+}
+
+/// npm nests the overrides for the dependencies of a package. The key `.` is that package itself.
+fn add_overrides(list: &Value, keys: &mut Vec<String>, overrides: &mut Vec<Override>) {
+    for (selector, value) in list.as_object().into_iter().flatten() {
+        if overrides.len() >= NEEDS_MAX || keys.len() >= OVERRIDE_DEPTH_MAX {
+            return;
+        }
+
+        let named = if selector == "." { keys.last().unwrap_or(selector) } else { selector };
+        let name = overridden_name(named);
+        keys.push(text::cut(&without_user(selector)));
+        match value.as_str() {
+            Some(range) => {
+                overrides.push(Override { keys: keys.clone(), name, range: plain_range(range) });
+            }
+            None => add_overrides(value, keys, overrides),
+        }
+        keys.pop();
+    }
+}
+
+fn without_secret(url: String) -> String {
+    if crate::has_secret_url(url.as_bytes()) { without_user(&url) } else { url }
 }
 
 /// Returns the package that an override selects: `b` in `a/**/b`, `a>b@1` or `b@npm:^1`.

@@ -22,7 +22,7 @@ pub(crate) const CATALOGER: Cataloger = Cataloger {
     name: "npm-lock",
     about: "Node modules locked by npm: package-lock.json, npm-shrinkwrap.json",
     reads: Reads::Declared,
-    version: 3,
+    version: 4,
     endings: &["package-lock.json", "npm-shrinkwrap.json"],
     wants,
     catalog,
@@ -77,6 +77,8 @@ struct Entry<'a> {
     optional_dependencies: Option<&'a RawValue>,
     #[serde(borrow)]
     peer_dependencies: Option<&'a RawValue>,
+    #[serde(borrow)]
+    dev_dependencies: Option<&'a RawValue>,
     #[serde(borrow)]
     requires: Option<&'a RawValue>,
     #[serde(borrow)]
@@ -134,6 +136,7 @@ impl<'a> Reader<'a> {
         let root = packages.0.iter().find(|(place, _)| place.is_empty());
         let root = root.and_then(|(_, raw)| json::member::<Entry<'a>>(raw));
         let workspaces = workspace::patterns(root.and_then(|root| root.workspaces));
+        let mut members = Vec::new();
         for (place, raw) in packages.0 {
             let entry = json::member::<Entry<'a>>(raw);
             let Some(entry) = entry.filter(|_| place.len() <= PLACE_BYTES_MAX) else {
@@ -146,6 +149,15 @@ impl<'a> Reader<'a> {
                 }
                 continue;
             }
+
+            let dependencies =
+                [entry.dependencies, entry.optional_dependencies, entry.peer_dependencies];
+            let is_member = place.is_empty()
+                || !place.contains("node_modules/") && workspace::includes(&workspaces, &place);
+            if is_member {
+                members.push((place.clone(), dependencies, entry.dev_dependencies));
+            }
+
             let tail = place.rsplit_once("node_modules/").map_or(file_name(&place), |(_, t)| t);
             let own = if place.is_empty() { project } else { None };
             let name = entry.name.as_ref().or(own).map_or(tail, |name| &name.0);
@@ -161,15 +173,26 @@ impl<'a> Reader<'a> {
             };
             let provenance = if place.contains("node_modules/") {
                 Provenance::Registry
-            } else if !place.is_empty() && workspace::includes(&workspaces, &place) {
+            } else if !place.is_empty() && is_member {
                 Provenance::Local
             } else {
                 Provenance::Source
             };
             let index = self.package(name, version, &entry, provenance);
-            let dependencies =
-                [entry.dependencies, entry.optional_dependencies, entry.peer_dependencies];
             self.put(index, place, dependencies);
+        }
+
+        for (place, runtime, development) in members {
+            runtime.into_iter().for_each(|list| self.add_roots(&place, list, false));
+            self.add_roots(&place, development, true);
+        }
+    }
+
+    fn add_roots(&mut self, member: &str, list: Option<&RawValue>, development: bool) {
+        for (name, range) in json::strings(list) {
+            if let Some(index) = self.find(member, &name) {
+                self.lock.root(member, index, &range, development);
+            }
         }
     }
 
@@ -248,13 +271,13 @@ impl<'a> Reader<'a> {
         // Count failed lookups too, because they cost as much as successful ones.
         let mut left = NEEDS_MAX;
         for (from, place, dependencies) in std::mem::take(&mut self.dependencies) {
-            for name in dependencies.into_iter().flat_map(json::names) {
+            for (name, range) in dependencies.into_iter().flat_map(json::strings) {
                 if left == 0 {
                     return self.lock.lacks_edges();
                 }
                 left -= 1;
                 if let Some(to) = self.find(&place, &name) {
-                    self.lock.need(from, to);
+                    self.lock.need_within(from, to, &range);
                 }
             }
         }

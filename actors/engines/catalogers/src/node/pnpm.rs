@@ -7,7 +7,7 @@
 //! dependencies are in `importers`, or at the top level of older single-project files.
 
 use super::names::{Source, is_local_directory, is_own_lock, is_version, listed, split};
-use crate::development::{self, DirectDependency};
+use crate::development;
 use crate::listing::limits::{LOCK_BYTES_MAX, NEEDS_MAX};
 use crate::listing::{self, Listing, json};
 use crate::workspace::PATTERNS_MAX;
@@ -21,7 +21,7 @@ pub(crate) const CATALOGER: Cataloger = Cataloger {
     name: "pnpm-lock",
     about: "Node modules locked by pnpm: pnpm-lock.yaml",
     reads: Reads::Declared,
-    version: 4,
+    version: 5,
     endings: &["pnpm-lock.yaml"],
     wants,
     catalog,
@@ -49,7 +49,7 @@ fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
         );
     }
     let mut lock = Listing::of(file.path);
-    let mut direct = Vec::new();
+    let mut has_flags = false;
     for (place, document) in documents.iter().enumerate() {
         if place + 1 < documents.len() && is_of_pnpm(document) {
             continue;
@@ -57,10 +57,14 @@ fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
         let version = document.field("lockfileVersion").unwrap_or_default();
         let major = version.split('.').next().and_then(|text| text.parse::<u32>().ok());
         let slashed = major.unwrap_or(9) < 6;
-        let reader = Reader { lock: &mut lock, slashed, keys: HashMap::new(), direct: &mut direct };
-        reader.read(document);
+        Reader { lock: &mut lock, slashed, keys: HashMap::new() }.read(document);
+
+        let packages = document.get("packages").map(Yaml::entries).unwrap_or_default();
+        has_flags |= packages.iter().any(|(_, entry)| entry.get("dev").is_some());
     }
-    let mut found = development::mark(lock.finish(), &direct);
+
+    let found = lock.finish();
+    let mut found = if has_flags { found } else { development::mark_by_roots(found) };
     let importers = documents.iter().filter_map(|it| it.get("importers")).flat_map(Yaml::entries);
     let members = importers.map(|(directory, _)| directory.to_string()).filter(|it| it != ".");
     for member in members.take(PATTERNS_MAX) {
@@ -86,7 +90,6 @@ struct Reader<'l, 'a> {
     /// Keys of version 5: a slash between name and version.
     slashed: bool,
     keys: HashMap<&'a str, u32>,
-    direct: &'l mut Vec<DirectDependency>,
 }
 
 impl<'a> Reader<'_, 'a> {
@@ -103,9 +106,7 @@ impl<'a> Reader<'_, 'a> {
                 self.keys.insert(key, index);
             }
         }
-        if packages.iter().all(|(_, entry)| entry.get("dev").is_none()) {
-            self.projects(document);
-        }
+        self.projects(document);
         let mut left = NEEDS_MAX;
         for (key, entry) in packages.iter().chain(snapshots) {
             let Some(from) = self.keys.get(key.as_ref()).copied() else { continue };
@@ -126,7 +127,8 @@ impl<'a> Reader<'_, 'a> {
     /// Collects the direct dependencies of the lock file's projects.
     fn projects(&mut self, document: &'a Yaml<'a>) {
         let importers = document.get("importers").map(Yaml::entries).unwrap_or_default();
-        for project in importers.iter().map(|(_, project)| project).chain([document]) {
+        let members = importers.iter().map(|(member, project)| (member.as_ref(), project));
+        for (member, project) in members.chain([("", document)]) {
             let lists = [
                 ("dependencies", false),
                 ("optionalDependencies", false),
@@ -135,10 +137,10 @@ impl<'a> Reader<'_, 'a> {
             for (list, development) in lists {
                 for (name, locked) in project.get(list).map(Yaml::entries).unwrap_or_default() {
                     let version = locked.field("version").or_else(|| locked.text());
-                    let index = self.find(name, version.unwrap_or_default());
-                    let package = index.and_then(|index| self.lock.package(index));
-                    self.direct
-                        .extend(package.map(|package| DirectDependency::of(package, development)));
+                    if let Some(index) = self.find(name, version.unwrap_or_default()) {
+                        let range = locked.field("specifier").unwrap_or_default();
+                        self.lock.root(member, index, range, development);
+                    }
                 }
             }
         }

@@ -20,7 +20,7 @@ pub(crate) const CATALOGER: Cataloger = Cataloger {
     name: "yarn-lock",
     about: "Node modules locked by Yarn 1 to 4: yarn.lock",
     reads: Reads::Declared,
-    version: 4,
+    version: 5,
     endings: &["yarn.lock"],
     wants,
     catalog,
@@ -92,7 +92,7 @@ impl Reader {
                 self.descriptors.get(&format!("{name}@npm:{range}"))
             });
             if let Some(to) = known {
-                self.lock.need(*from, *to);
+                self.lock.need_within(*from, *to, split(descriptor).unwrap_or_default().1);
             }
         }
         // Direct dependencies use the same descriptors, without `npm:`.

@@ -66,9 +66,9 @@ pub(super) fn add<'a>(lock: &mut Listing, rows: impl Iterator<Item = (&'a RawVal
         by_name.entry(name).or_insert(index);
     }
     for (from, require) in requirements {
-        for name in json::names(Some(require)) {
+        for (name, range) in json::strings(Some(require)) {
             if let Some(to) = by_name.get(&name.to_ascii_lowercase()) {
-                lock.need(from, *to);
+                lock.need_within(from, *to, &range);
             }
         }
     }

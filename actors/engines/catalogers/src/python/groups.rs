@@ -61,28 +61,39 @@ pub(super) fn manifest(file: &str, rows: &[Value]) -> &'static str {
     }
 }
 
-/// Returns the direct dependencies of the projects in a uv lock file.
+/// Returns the projects of a uv lock file and their direct dependencies.
 pub(super) fn direct_dependencies(document: &Table, rows: &[Value]) -> Vec<DirectDependency> {
-    let mut asked = Vec::new();
-    for row in rows.iter().filter_map(Value::as_table).filter(|row| is_project(row)) {
-        let own = row.get("name").and_then(Value::as_str).map(python_name);
-        asked.extend(own.map(|name| DirectDependency::named(PackageKind::Python, name, false)));
-        asked.extend(listed(row.get("dependencies"), false));
-        asked.extend(of_groups(row.get("optional-dependencies"), false));
-        asked.extend(of_groups(row.get("dev-dependencies"), true));
-    }
-    // Scripts, and workspaces without a root project.
-    if let Some(manifest) = document.get("manifest") {
-        asked.extend(listed(manifest.get("requirements"), false));
-        asked.extend(of_groups(manifest.get("dependency-groups"), true));
-    }
-    asked
+    let projects = rows.iter().filter(|row| directory(row).is_some());
+    let names = projects.filter_map(|row| row.get("name")?.as_str()).map(python_name);
+    let own = names.map(|name| DirectDependency::named(PackageKind::Python, name, false));
+
+    own.chain(roots(document, rows).into_iter().map(|(_, direct)| direct)).collect()
 }
 
-fn is_project(row: &Table) -> bool {
-    let source = row.get("source").and_then(Value::as_table);
-    let keys = ["editable", "virtual", "directory"];
-    source.is_some_and(|source| keys.iter().any(|key| source.contains_key(*key)))
+/// Returns the direct dependencies in a uv lock file, each after the directory of its project.
+pub(super) fn roots<'a>(document: &Table, rows: &'a [Value]) -> Vec<(&'a str, DirectDependency)> {
+    let mut roots = Vec::new();
+    for row in rows {
+        let Some(member) = directory(row) else { continue };
+        let direct = listed(row.get("dependencies"), false)
+            .chain(of_groups(row.get("optional-dependencies"), false))
+            .chain(of_groups(row.get("dev-dependencies"), true));
+        roots.extend(direct.map(|direct| (member, direct)));
+    }
+
+    // Scripts, and workspaces without a root project.
+    if let Some(manifest) = document.get("manifest") {
+        let direct = listed(manifest.get("requirements"), false)
+            .chain(of_groups(manifest.get("dependency-groups"), true));
+        roots.extend(direct.map(|direct| ("", direct)));
+    }
+    roots
+}
+
+/// Returns `None` unless the entry is a project.
+fn directory(row: &Value) -> Option<&str> {
+    let source = row.get("source")?;
+    ["editable", "virtual", "directory"].iter().find_map(|key| source.get(key)?.as_str())
 }
 
 fn of_groups(groups: Option<&Value>, development: bool) -> impl Iterator<Item = DirectDependency> {

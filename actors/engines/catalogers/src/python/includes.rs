@@ -3,10 +3,11 @@
 //! Source: pip's documentation, "Referring to other requirements files" and "Constraints Files". A path
 //! is relative to the file that contains it. A constraint selects a version and installs nothing.
 
-use super::handwritten;
 use super::names::{pinned_requirement, requirement_name};
 use super::requirements::{has_own_name, logical_lines, requirement};
+use super::{annotations, handwritten};
 use crate::development::is_development_file_name;
+use crate::fingerprint::Inputs;
 use crate::listing::Listing;
 use crate::places::{file_name, joined};
 use crate::{CatalogResult, CatalogerInput};
@@ -113,7 +114,16 @@ impl Files<'_> {
                 None => requirement(&mut listing, line, development),
             }
         }
-        let mut found = listing.finish();
+
+        let indexes = listing.indexes_by_name();
+        annotations::connect(&mut listing, self.files[index].bytes, &indexes, development);
+
+        let mut inputs = Inputs::default();
+        for line in [&index].into_iter().chain(&usage.constraints).flat_map(|it| &self.lines[*it]) {
+            inputs.add(line, false);
+        }
+
+        let mut found = CatalogResult { fingerprint: inputs.sorted().finish(), ..listing.finish() };
         let is_listed = |name: &str| self.lists(index, name);
         found.problems.extend(handwritten::remark(
             self.files[index].path,

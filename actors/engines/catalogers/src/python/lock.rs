@@ -21,7 +21,7 @@ pub(crate) const CATALOGER: Cataloger = Cataloger {
     name: "python-lock",
     about: "locked Python distributions: poetry.lock, uv.lock, *.py.lock, pdm.lock, pylock.toml",
     reads: Reads::Declared,
-    version: 3,
+    version: 4,
     endings: &[".lock", ".toml"],
     wants,
     catalog,
@@ -87,10 +87,18 @@ fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
     for (row, from) in rows.iter().zip(indexes) {
         let (Some(row), Some(from)) = (row.as_table(), from) else { continue };
         for (name, version) in dependencies(row) {
-            connect(&mut lock, &by_name, from, &name, version);
+            connect(&mut lock, &by_name, from, &name, version, range(row, &name));
         }
         for name in extras(row) {
             lock.may_need(from, &name);
+        }
+    }
+
+    for (member, direct) in groups::roots(&document, rows) {
+        for &index in by_name.get(&direct.any_of[0]).into_iter().flatten() {
+            if direct.version.is_empty() || lock.version_of(index) == Some(&direct.version) {
+                lock.root(member, index, "", direct.development);
+            }
         }
     }
 
@@ -240,15 +248,23 @@ fn dependency(item: &Value) -> Option<(String, Option<&str>)> {
     Some((python_name(text(table, "name")?), text(table, "version")))
 }
 
+/// Returns the range with which a package needs another. Only Poetry records it.
+fn range<'a>(row: &'a Table, name: &str) -> &'a str {
+    let mut entries = row.get("dependencies").and_then(Value::as_table).into_iter().flatten();
+    let value = entries.find(|(key, _)| python_name(key) == name).map(|(_, value)| value);
+    value.and_then(|it| it.as_str().or_else(|| it.get("version")?.as_str())).unwrap_or_default()
+}
+
 fn connect(
     lock: &mut Listing,
     by_name: &HashMap<String, Vec<u32>>,
     from: u32,
     name: &str,
     version: Option<&str>,
+    range: &str,
 ) {
     match by_name.get(name).map(Vec::as_slice) {
-        Some([only]) => lock.need(from, *only),
+        Some([only]) => lock.need_within(from, *only, range),
         Some(several) => match several.iter().find(|to| lock.version_of(**to) == version) {
             Some(to) => lock.need(from, *to),
             // The version depends on the platform.

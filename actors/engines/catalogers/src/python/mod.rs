@@ -11,6 +11,7 @@
 //!
 //! SBOM files under `*.dist-info/sboms` (PEP 770) are read by the `sbom-file` cataloger.
 
+mod annotations;
 pub(super) mod direct_url;
 pub(super) mod egg;
 mod groups;

@@ -12,7 +12,7 @@ pub(crate) const CATALOGER: Cataloger = Cataloger {
     name: "python-setup",
     about: "Python distributions pinned in setup.py or setup.cfg, where no lock file covers them",
     reads: Reads::Declared,
-    version: 2,
+    version: 3,
     endings: &["setup.py", "setup.cfg"],
     wants,
     catalog,
@@ -42,7 +42,9 @@ fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
             python::add(&mut declaration, requirement, usage);
         }
     }
-    CatalogResult { declaration: declaration.into_field(), ..CatalogResult::default() }
+
+    let fingerprint = crate::fingerprint::of_declaration(&declaration, file);
+    CatalogResult { declaration: declaration.into_field(), fingerprint, ..CatalogResult::default() }
 }
 
 /// Returns the value on the `install_requires =` line and the indented lines after it.

@@ -9,8 +9,10 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// Shared modules that define no cataloger.
-const HELPERS: [&str; 22] = [
+const HELPERS: [&str; 24] = [
     "lib",
+    "fingerprint",
+    "graph",
     "blank",
     "content_sets",
     "cpe",

@@ -315,6 +315,7 @@ pub(crate) fn sbom(distro: Option<Distro>, packages: Vec<Package>) -> Sbom {
         packages,
         problems: Vec::new(),
         relationships: Vec::new(),
+        projects: Vec::new(),
     }
 }
 

@@ -203,6 +203,7 @@ pub(crate) fn image(layers: Vec<(&str, Vec<Package>)>) -> Sbom {
         packages,
         problems: Vec::new(),
         relationships: Vec::new(),
+        projects: Vec::new(),
     }
 }
 

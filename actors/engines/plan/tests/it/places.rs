@@ -47,7 +47,7 @@ fn each_project_gets_its_own_instruction() {
     assert!(step.description.starts_with(start), "{}", step.description);
     let expected = [
         "In /web: npm: npm install x@1.0.1",
-        "In /worker: npm: npm pkg set 'overrides[x@1.0.0]=1.0.1' && npm update x",
+        "In /worker: npm: npm pkg set 'overrides[x@1]=^1.0.1' && npm update x",
     ];
     assert_eq!(instructions(&step), expected);
     assert_eq!(step.packages[0].other_paths.len(), 2);
@@ -92,7 +92,7 @@ fn the_root_of_a_lock_file_is_not_a_dependency() {
     assert_eq!(instructions(&indirect), ["uv: uv lock --upgrade-package 'x==1.0.1'"]);
     let direct = step("pypi", packages.to_vec(), &[(0, 1), (0, 2)]);
     assert!(direct.via.is_empty());
-    assert_eq!(instructions(&direct), ["uv: uv add --no-sync --package app 'x==1.0.1'"]);
+    assert_eq!(instructions(&direct), ["uv: uv add --no-sync --package app 'x>=1.0.1'"]);
 }
 
 #[test]
@@ -114,7 +114,7 @@ fn yarn_pnpm_and_poetry_get_their_own_commands() {
     assert!(command("/pnpm-lock.yaml", indirect).contains("'pnpm.overrides[x@1.0.0]=1.0.1'"));
 
     let locked = step("pypi", vec![at(PackageKind::Python, "x", "1.0.0", &["/poetry.lock"])], &[]);
-    assert_eq!(locked.instructions[0].text, "poetry add --lock 'x==1.0.1'");
+    assert_eq!(locked.instructions[0].text, "poetry add --lock 'x>=1.0.1'");
 }
 
 #[test]

@@ -164,7 +164,7 @@ fn an_indirect_dependency_names_the_direct_one() {
     );
     let steps = Setup::default().plan(&sbom, &feed).steps;
     assert_eq!(steps[0].via, ["express"]);
-    assert!(texts(&steps[0])[0].contains("overrides[qs@6.7.0]=6.7.3"), "{:?}", texts(&steps[0]));
+    assert!(texts(&steps[0])[0].contains("overrides[qs@6]=^6.7.3"), "{:?}", texts(&steps[0]));
     assert_eq!((steps[1].via.len(), texts(&steps[1])), (0, vec!["npm install express@4.19.2"]));
 }
 
@@ -181,9 +181,10 @@ fn npm_commands_cover_a_package_that_is_both_direct_and_indirect() {
         }
         texts(&Setup::default().plan(&sbom, &feed).steps[0]).join("\n")
     };
-    let shared = "npm install ms@0.7.1 && npm pkg set 'overrides[ms@0.7.0]=0.7.1' && npm update ms";
+    let shared =
+        "npm install ms@0.7.1 && npm pkg set 'overrides[ms@0.7.0]=^0.7.1' && npm update ms";
     assert_eq!(commands("debug", 2), shared);
-    let scoped = "npm pkg set 'overrides[debug][ms@0.7.0]=0.7.1' && npm update ms";
+    let scoped = "npm pkg set 'overrides[debug][ms@0.7.0]=^0.7.1' && npm update ms";
     assert_eq!(commands("debug", 3), scoped);
     assert_eq!(commands("a'b", 3), "");
 }

@@ -220,6 +220,7 @@ pub(crate) fn image() -> Image {
             ],
             problems: vec![],
             relationships: Vec::new(),
+            projects: Vec::new(),
         },
         files: Some(vec![
             file("/etc/passwd", 0o644, Some(b"root")),

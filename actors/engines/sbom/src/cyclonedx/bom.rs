@@ -3,6 +3,7 @@
 
 use crate::extras::{
     Edges, Extras, HEADER_PROPERTY, Header, OwnedBinaries, PACKAGE_PROPERTY, content_digest, json,
+    top_level,
 };
 use crate::format::CycloneDx;
 use crate::{DocumentInfo, Release, licenses};
@@ -321,7 +322,7 @@ fn license_choice(found: &[String], version: CycloneDx) -> Vec<License> {
 fn dependencies<'a>(sbom: &'a Sbom, edges: &Edges<'a>) -> Vec<Dependency<'a>> {
     let all = Dependency {
         reference: TARGET_REF,
-        depends_on: sbom.packages.iter().map(|package| package.id.0.as_str()).collect(),
+        depends_on: top_level(sbom).map(|package| package.id.0.as_str()).collect(),
     };
     let each = sbom.packages.iter().filter_map(|package| {
         let depends_on: Vec<&str> = edges.all(&package.id.0).into_iter().collect();

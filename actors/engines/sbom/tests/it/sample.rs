@@ -154,6 +154,7 @@ fn finish(mut packages: Vec<Package>, relationships: Vec<Relationship>) -> Sbom 
         packages,
         problems: vec![Problem::degraded("x_malformed", "/x", "a problem: </text> & <b>")],
         relationships,
+        projects: Vec::new(),
     }
 }
 

@@ -8,7 +8,7 @@ use crate::java::limits::{
 use crate::java::metadata::Coordinates;
 use kedge_version::{Scheme, constraint};
 use std::cmp::Ordering;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::rc::Rc;
 
 /// A project and its parents.
@@ -32,6 +32,12 @@ impl Lineage {
         let is_known = [&group, &artifact, &version].iter().all(is_known);
         let licenses = self.poms[0].licenses.clone();
         is_known.then_some(Coordinates { group, artifact, version, licenses })
+    }
+
+    /// Returns the effective properties.
+    pub(super) fn properties(&self) -> BTreeMap<&str, String> {
+        let written = self.poms.iter().rev().flat_map(|pom| &pom.properties);
+        written.map(|(name, value)| (name.as_str(), self.substitute(value))).collect()
     }
 
     fn id(&self, id: &ArtifactId) -> ArtifactId {
@@ -174,6 +180,40 @@ impl<'a> Resolver<'a> {
 
     pub(super) fn has_repository(&self) -> bool {
         self.repository.is_some()
+    }
+
+    pub(super) fn is_module(&self, id: &ArtifactId) -> bool {
+        self.modules.contains_key(id)
+    }
+
+    /// Returns the entries and imports of `dependencyManagement` in a project, its parents and the BOMs that are
+    /// modules. Entries for modules are omitted, so that adding a module changes no other module.
+    pub(super) fn managed_in_tree(&mut self, lineage: &Lineage) -> Vec<Dependency> {
+        let written = |lineage: &Lineage| -> Vec<Dependency> {
+            let entries = lineage.poms.iter().flat_map(|pom| &pom.managed);
+            entries.map(|entry| lineage.dependency(entry)).collect()
+        };
+
+        let mut entries = written(lineage);
+        let mut index = 0;
+        while index < entries.len() && self.spend(1, 0) {
+            let entry = &entries[index];
+            let module =
+                self.modules.get(&entry.id(&entry.version)).filter(|_| entry.scope == "import");
+            if let Some((path, pom)) = module.cloned() {
+                let bom = self.lineage(path, pom);
+                let parent = bom.missing.clone().map(|ArtifactId { group, artifact, version }| {
+                    Dependency { group, artifact, version, ..Dependency::default() }
+                });
+
+                self.spend(0, bom.poms.iter().map(|pom| pom.managed.len()).sum());
+                entries.extend(written(&bom).into_iter().chain(parent));
+            }
+            index += 1;
+        }
+
+        entries.retain(|entry| !self.is_module(&entry.id(&entry.version)));
+        entries
     }
 
     /// Counts work and memory. Returns false once a limit is reached.
@@ -368,15 +408,28 @@ impl<'a> Resolver<'a> {
         if let Some(known) = self.ranges.get(id) {
             return known.clone();
         }
-        let versions = repository.list(&directory(id)?);
+        let mut versions = repository.list(&directory(id)?);
         self.spend(versions.len(), 0);
-        let candidates = versions.into_iter().filter(|version| {
+        versions.retain(|version| {
             constraint::satisfies(Scheme::Maven, version, &id.version).unwrap_or(false)
-                && self.find(&ArtifactId { version: version.clone(), ..id.clone() }).is_some()
         });
-        let highest = candidates.max_by(|a, b| {
-            Scheme::Maven.compare(a, b).unwrap_or(Ordering::Equal).then_with(|| a.cmp(b))
-        });
+
+        // Reading a POM may download it, so the search starts with the highest version.
+        let mut highest = None;
+        while highest.is_none() && self.spend(versions.len(), 0) {
+            let order = |a: &String, b: &String| {
+                Scheme::Maven.compare(a, b).unwrap_or(Ordering::Equal).then_with(|| a.cmp(b))
+            };
+            let Some(index) =
+                (0..versions.len()).max_by(|a, b| order(&versions[*a], &versions[*b]))
+            else {
+                break;
+            };
+
+            let version = versions.swap_remove(index);
+            highest =
+                self.find(&ArtifactId { version: version.clone(), ..id.clone() }).map(|_| version);
+        }
         self.ranges.insert(id.clone(), highest.clone());
         highest
     }
