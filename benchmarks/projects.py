@@ -87,7 +87,8 @@ def listed(repository: Repository) -> list[dict[str, Any]]:
     """Returns the packages that kedge lists, except the project itself."""
     done = kedgectl("sbom", "generate", "dir:.", "-o", "kedge-json", *repository.flags(), directory=repository.path)
     packages = json.loads(done.stdout)["packages"]
-    own = [it for it in packages if it["name"] == repository.path.name and it["locations"][-1]["path"] == "/package.json"]
+    name = repository.settings.get("package", repository.path.name)
+    own = [it for it in packages if it["name"] == name and it["locations"][-1]["path"] in ("/package.json", "/pom.xml")]
     return [it for it in packages if it["version"] and "repository_url" not in it["purl"] and it not in own]
 
 
@@ -202,6 +203,11 @@ def numbers(version: str) -> list[int]:
     return [int(part) for part in re.findall(r"\d+", version)]
 
 
+def series(version: str) -> list[int]:
+    parts = numbers(version)
+    return parts[:1] if parts[0] else parts[:2]
+
+
 def later_releases(repository: Repository, name: str, version: str) -> list[str]:
     try:
         versions = repository.tool.versions(name)
@@ -211,7 +217,7 @@ def later_releases(repository: Repository, name: str, version: str) -> list[str]
 
 
 def next_advisories(repository: Repository, names: list[str] | None) -> list[Advisory]:
-    """Returns advisories that the next release fixes: for these packages, or for random ones with two later releases."""
+    """Returns advisories that the next release fixes: for these packages, or for random ones of the same series."""
     runtime = [(it["name"], it["version"]) for it in listed(repository) if not it.get("development")]
     runtime = sorted(it for it in runtime if RELEASE.fullmatch(it[1]) and (names is None or it[0] in names))
     random.Random(1).shuffle(runtime)
@@ -219,7 +225,7 @@ def next_advisories(repository: Repository, names: list[str] | None) -> list[Adv
     advisories: dict[str, dict[str, Any]] = {}
     for name, version in runtime:
         later = later_releases(repository, name, version)
-        if len(later) >= (1 if names else 2):
+        if later and (names or len(later) > 1 and series(later[0]) == series(version)):
             events = [{"introduced": version.removeprefix("v")}, {"fixed": later[0].removeprefix("v")}]
             advisories[name] = {"ranges": [{"type": "SEMVER" if repository.tool.ecosystem == "Go" else "ECOSYSTEM", "events": events}]}
         if len(advisories) == FIXED_PACKAGE_COUNT:
@@ -261,7 +267,7 @@ def fix(repositories: dict[str, Repository]) -> None:
                 break
 
             with database(repository.tool.ecosystem, advisories):
-                flags = ["--fail-on", "unknown", "--apply", "--allow-major", *repository.flags()]
+                flags = ["--fail-on", "unknown", "--apply", *repository.flags()] + ["--allow-major"] * (run == "second")
                 done = kedgectl("fix", *flags, directory=repository.path)
                 confirmed = gate(repository, *repository.flags())
 

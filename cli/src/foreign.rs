@@ -164,12 +164,6 @@ pub(crate) fn warn_about_maven(project: &Path) {
     if environment::get("MAVEN_ARGS").is_some_and(|options| may_change_dependencies(&options)) {
         warn_once(&format!("a profile or property in MAVEN_ARGS is ignored; {advice}"));
     }
-
-    let path = project.join(".mvn/maven.config");
-    let options = path.is_file().then(|| crate::input::text(&path).ok()).flatten();
-    if options.is_some_and(|options| may_change_dependencies(&String::from_utf8_lossy(&options))) {
-        warn_about_file(&path, advice);
-    }
 }
 
 fn may_change_dependencies(maven_options: &str) -> bool {

@@ -162,25 +162,31 @@ fn exit_code(exit: Exit) -> ExitCode {
     ExitCode::from(if anchorectl::is_invoked() { exit.code().min(1) } else { exit.code() })
 }
 
-/// Returns on SIGTERM if this is the first process of a container. The kernel ends any other process itself.
-async fn terminated_as_first_process() {
+/// Returns on SIGTERM if this is the first process of a container, or must stop other programs and delete their
+/// files. The kernel ends any other process itself.
+async fn terminated(runs_tools: bool) {
     #[cfg(unix)]
-    if std::process::id() == 1
+    if (runs_tools || std::process::id() == 1)
         && let Ok(mut signal) =
             tokio::signal::unix::signal(tokio::signal::unix::SignalKind::terminate())
     {
         signal.recv().await;
         return;
     }
+
+    #[cfg(not(unix))]
+    let _ = runs_tools;
     std::future::pending().await
 }
 
 async fn supervise(session: &Session, command: Command) -> Exit {
     // An agent finishes its requests before it stops.
     let handles_sigterm = matches!(command, Command::Agent(_));
+    let runs_tools = matches!(command, Command::Fix(_))
+        || matches!(&command, Command::Scan(args) if args.runs_build_tools());
 
     tokio::select! {
-        () = terminated_as_first_process(), if !handles_sigterm => {
+        () = terminated(runs_tools), if !handles_sigterm => {
             report(session.ui.verbose, &Failure::new(Exit::Interrupted, "terminated"))
         }
         result = commands::run(session, command) => match result {

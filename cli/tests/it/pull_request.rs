@@ -247,3 +247,150 @@ fn a_second_version_of_a_direct_crate_is_indirect() {
         "{text}"
     );
 }
+
+/// Returns the exit code for a change that replaces a text in one file.
+fn code_of_change(files: &[(&str, &str)], path: &str, [old, new]: [&str; 2]) -> i32 {
+    let home = home(&[
+        ("npm", "a", "CVE-2030-1"),
+        ("PyPI", "a", "CVE-2030-2"),
+        ("Maven", "acme:bad", "CVE-2030-3"),
+        ("NuGet", "A", "CVE-2030-4"),
+    ]);
+    files.iter().for_each(|(path, text)| put(&home.path("repo"), path, text));
+    commit(&home);
+
+    let text = files.iter().find(|(name, _)| *name == path).map_or("", |(_, text)| text);
+    put(&home.path("repo"), path, text.replacen(old, new, 1));
+    against(&home, "repo", "HEAD").code
+}
+
+#[test]
+fn every_way_to_add_a_gradle_dependency_counts() {
+    for (added, code) in [
+        (r#"dependencies { add("implementation", "acme:bad:1") }"#, 2),
+        (r#"dependencies.implementation "acme:bad:1""#, 2),
+        (r#"dependencies { shade "acme:other:1" }"#, 1),
+        (r#"plugins { kotlin("jvm") version "2.0.0" }"#, 1),
+        (r#"plugins { kotlin("jvm") version "2.0.0" apply false }"#, 0),
+        (r#"dependencies { add("testImplementation", "acme:bad:1") }"#, 0),
+        (r#"task a { dependsOn "web:build" }"#, 0),
+    ] {
+        assert_eq!(
+            code_of_change(&[("build.gradle", "// new")], "build.gradle", ["// new", added]),
+            code,
+            "{added}"
+        );
+    }
+}
+
+#[test]
+fn a_gradle_lock_file_that_nothing_enforces_must_have_each_dependency() {
+    let script =
+        "dependencyLocking { lockAllConfigurations() }\ndependencies { api 'acme:web:1' }\n";
+    let files = [("build.gradle", script), ("gradle.lockfile", "acme:web:1=runtimeClasspath\n")];
+    let code = |new| code_of_change(&files, "build.gradle", [script.lines().next().unwrap(), new]);
+
+    assert_eq!(code("dependencies { constraints { api 'acme:other:1' } }"), 0);
+    assert_eq!(code("dependencies { api 'acme:bad:1' }"), 2);
+}
+
+#[test]
+fn the_files_that_a_python_manifest_reads_are_declarations() {
+    let pyproject = "[project]\ndynamic = ['dependencies']\n[tool.setuptools.dynamic]\ndependencies = { file = ['deps.txt'] }\n";
+    for (manifest, path) in [
+        (("pyproject.toml", pyproject), "deps.txt"),
+        (("setup.py", "setup(install_requires=read(join('meta', 'deps.txt')))"), "meta/deps.txt"),
+        (("setup.py", "from app.deps import ALL\nsetup(install_requires=ALL)"), "src/app/deps.py"),
+    ] {
+        let files = [manifest, (path, "six # old\n")];
+        assert_eq!(code_of_change(&files, path, ["old", "new"]), 0, "{path}");
+        assert_eq!(code_of_change(&files, path, ["six", "a"]), 1, "{path}");
+    }
+}
+
+#[test]
+fn the_settings_of_a_resolver_count_and_its_logins_do_not() {
+    let files = [("package.json", r#"{"dependencies": {"b": "^1"}}"#)];
+
+    assert_eq!(code_of_change(&files, ".npmrc", ["", "before=2020-01-01"]), 1);
+    assert_eq!(code_of_change(&files, ".npmrc", ["", "//registry.example/:_authToken=before"]), 0);
+}
+
+#[test]
+fn an_example_that_ships_is_gated() {
+    for (list, code) in [("dependencies", 1), ("devDependencies", 0)] {
+        let root = json!({list: {"e": "file:examples/e"}}).to_string();
+        let files = [
+            ("package.json", &*root),
+            ("examples/e/package.json", r#"{"dependencies": {"b": "^1"}}"#),
+        ];
+        assert_eq!(code_of_change(&files, "examples/e/package.json", ["^1", "^0"]), code, "{list}");
+    }
+
+    let files = [
+        ("build.gradle", "dependencies { api project(':docs') }"),
+        ("docs/build.gradle", "dependencies { api 'acme:web:2' }"),
+    ];
+    assert_eq!(code_of_change(&files, "docs/build.gradle", [":2", ":1"]), 1);
+}
+
+#[test]
+fn a_maven_profile_counts_if_a_current_linux_machine_or_the_project_activates_it() {
+    let profile = |activation: &str| {
+        format!(
+            "<profiles><profile><id>extra</id><activation>{activation}</activation><dependencies><dependency>\
+            <groupId>acme</groupId><artifactId>bad</artifactId><version>1</version></dependency></dependencies></profile></profiles>"
+        )
+    };
+    let pom = "<project><groupId>acme</groupId><artifactId>app</artifactId><version>1</version><!-- --></project>";
+
+    for (activation, code) in [
+        ("<jdk>17</jdk>", 2),
+        ("<jdk>[11,21)</jdk>", 2),
+        ("<os><family>unix</family></os>", 2),
+        ("<jdk>[1.8,11)</jdk>", 0),
+        ("<os><family>windows</family></os>", 0),
+    ] {
+        assert_eq!(
+            code_of_change(&[("pom.xml", pom)], "pom.xml", ["<!-- -->", &profile(activation)]),
+            code,
+            "{activation}"
+        );
+    }
+
+    let pom = pom.replace("<!-- -->", &profile("<property><name>legacy</name></property>"));
+    for (options, code) in [("-Pextra", 2), ("-Dlegacy", 2), ("-Dlegacy -P !extra", 0), ("-T 2", 0)]
+    {
+        assert_eq!(
+            code_of_change(&[("pom.xml", &pom)], ".mvn/maven.config", ["", options]),
+            code,
+            "{options}"
+        );
+    }
+}
+
+#[test]
+fn a_lower_nuget_version_or_a_failed_restore_is_a_gap() {
+    let project = r#"<Project><ItemGroup><PackageReference Include="Web" Version="2.0" /></ItemGroup></Project>"#;
+    let assets = r#"{"logs": [], "targets": {"net8.0": {"Web/2.0.0": {"type": "package"}}}}"#;
+    let files = [("App.csproj", project), ("obj/project.assets.json", assets)];
+    assert_eq!(code_of_change(&files, "App.csproj", ["2.0", "2.0.0"]), 0);
+    assert_eq!(code_of_change(&files, "App.csproj", ["2.0", "1.0"]), 1);
+
+    let error = r#"[{"code": "NU1101", "level": "Error", "libraryId": "Private"}]"#;
+    assert_eq!(code_of_change(&files, "obj/project.assets.json", ["[]", error]), 1);
+}
+
+#[test]
+fn a_partial_clone_gets_the_files_of_its_baseline() {
+    for filter in ["blob:none", "tree:0"] {
+        let mut home = diverged();
+        git(&home, "repo", "config uploadpack.allowFilter true");
+        clone(&home, &format!("--filter={filter} --branch=main"));
+        assert_eq!(against(&home, "clone", "HEAD~1").code, 1, "{filter}");
+
+        home.set("CI", "true");
+        let run = against(&home, "clone", "HEAD~1");
+        assert!(run.code == 0 && run.stdout.contains("1 fixed"), "{filter}: {run:?}");
+    }
+}

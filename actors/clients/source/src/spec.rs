@@ -203,7 +203,7 @@ impl fmt::Display for TargetSpec {
                 write!(f, "git:{}", crate::sources::without_password(repository))?;
                 return revision.as_ref().map_or(Ok(()), |revision| write!(f, "#{revision}"));
             }
-            Self::Revision(revision) => return write!(f, "commit {}", revision.commit),
+            Self::Revision(revision) => return write!(f, "commit {:.12}", revision.commit),
             Self::OciDir { path, name } => ("oci", path, name.as_deref()),
             Self::OciArchive { path, name } => ("oci-archive", path, name.as_deref()),
             Self::DockerArchive { path, name } => ("docker-archive", path, name.as_deref()),

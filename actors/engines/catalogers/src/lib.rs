@@ -92,10 +92,11 @@ mod wordpress;
 pub mod workspace;
 pub mod yaml;
 
+pub use fingerprint::SETTINGS_FILES;
 pub use java::skim::{Contents, Skim};
 pub use marks::may_be_metadata;
 pub use package_files::is_package_file;
-pub use places::{has_secret_url, without_user};
+pub use places::{has_credentials, without_user};
 pub use selection::{BINARY, BINARY_ABOUT, Choice, Selection, SelectionError};
 
 use crate::declaration::Declaration;
@@ -437,11 +438,11 @@ pub struct Group {
     pub includes: fn(file: CatalogerInput<'_>) -> Vec<String>,
 }
 
-pub const GROUPS: [Group; 4] = [
+pub const GROUPS: [Group; 5] = [
     Group {
         name: java::pom::CATALOGER.name,
         catalog_all: java::pom::catalog_all,
-        includes: |_| Vec::new(),
+        includes: java::pom::includes,
     },
     Group {
         name: dotnet::props::CATALOGER.name,
@@ -451,7 +452,12 @@ pub const GROUPS: [Group; 4] = [
     Group {
         name: manifest::CATALOGER.name,
         catalog_all: |files, _| manifest::catalog_all(files),
-        includes: fingerprint::scripts::includes,
+        includes: manifest::includes,
+    },
+    Group {
+        name: python::setup::CATALOGER.name,
+        catalog_all: |files, _| python::setup::catalog_all(files),
+        includes: fingerprint::python::includes,
     },
     Group {
         name: python::requirements::CATALOGER.name,

@@ -14,6 +14,7 @@ use crate::listing::{self, json};
 use crate::places::file_name;
 use crate::{CatalogResult, Cataloger, CatalogerInput, Reads, Want, declaration, fingerprint};
 use kedge_artifact::package::PackageKind;
+use kedge_artifact::project::Fingerprint;
 use kedge_sbom::development::is_group;
 use std::borrow::Cow;
 use toml::{Table, Value};
@@ -49,6 +50,8 @@ pub(crate) const CATALOGER: Cataloger = Cataloger {
         "paket.dependencies",
         "gradle.properties",
         "pnpm-workspace.yaml",
+        ".npmrc",
+        ".pnpmfile.cjs",
     ],
     wants,
     catalog,
@@ -65,12 +68,17 @@ fn wants(path: &str, _mode: u32, _size: u64) -> Want {
         || path.ends_with("proj");
     match !has_own
         && (evidence::find(path).is_some_and(is_manifest)
-            || file_name(path) == "pnpm-workspace.yaml")
+            || fingerprint::is_settings_file(file_name(path)))
         && !is_in_installed_package(path)
     {
         true => Want::Whole { bytes_max: MANIFEST_BYTES_MAX },
         false => Want::No,
     }
+}
+
+/// Returns the files that can change a manifest's dependencies.
+pub(crate) fn includes(file: CatalogerInput<'_>) -> Vec<String> {
+    [fingerprint::scripts::includes(file), fingerprint::python::includes(file)].concat()
 }
 
 /// Reads the manifests of a tree. The files of a Gradle or sbt build get a common fingerprint, which also covers
@@ -80,19 +88,39 @@ pub(crate) fn catalog_all(files: &[CatalogerInput<'_>]) -> Vec<CatalogResult> {
     let is_of_build = |file: &CatalogerInput<'_>| {
         !is_manifest(file) || fingerprint::scripts::is_script(file.path)
     };
-    let of_build = fingerprint::scripts::of_build(files.iter().copied().filter(is_of_build));
+    let build_files = || files.iter().copied().filter(is_of_build);
+    let of_build = fingerprint::scripts::of_build(build_files());
+
+    // Gradle refuses a stale lock file, but only while locking is enabled.
+    let has_locking =
+        build_files().any(|file| memchr::memmem::find(file.bytes, b"ocking").is_some());
 
     let read = |file: &CatalogerInput<'_>| {
         if !is_manifest(file) {
             return CatalogResult::default();
         }
 
-        let found = CATALOGER.read(file.path, file.bytes);
-        if is_of_build(file) {
-            CatalogResult { fingerprint: of_build.clone(), ..found }
-        } else {
-            found
+        let mut found = CATALOGER.read(file.path, file.bytes);
+        if !is_of_build(file) {
+            return fingerprint::python::with_includes(found, *file, files);
         }
+
+        let is_unlocked = !has_locking && file_name(file.path).starts_with("build.gradle");
+        if let Some(declaration) =
+            found.declaration.as_mut().filter(|it| is_unlocked && it.is_partial)
+        {
+            declaration.requirements =
+                declaration::jvm::gradle_requirements(&json::text(file.bytes));
+        }
+
+        // An example has a gap only if it ships, and then its own script counts.
+        let with_own = |it: Box<Fingerprint>| Box::new(Fingerprint { runtime: it.all, ..*it });
+        let fingerprint = if evidence::is_for_development(file.path) {
+            of_build.clone().map(with_own)
+        } else {
+            of_build.clone()
+        };
+        CatalogResult { fingerprint, ..found }
     };
     files.iter().map(read).collect()
 }

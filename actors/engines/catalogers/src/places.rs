@@ -41,9 +41,15 @@ pub fn without_user(url: &str) -> String {
     format!("{scheme}://{address}{mark}{}{fragment}", parameters.join("&"))
 }
 
-/// Returns true if a text has a URL that may contain credentials.
+/// Returns true if a text has a login for npm, or a URL that may contain credentials.
 #[must_use]
-pub fn has_secret_url(bytes: &[u8]) -> bool {
+pub fn has_credentials(bytes: &[u8]) -> bool {
+    let keys = ["_authToken", "_auth=", "_auth =", ":_password"];
+    keys.iter().any(|key| memchr::memmem::find(bytes, key.as_bytes()).is_some())
+        || has_secret_url(bytes)
+}
+
+fn has_secret_url(bytes: &[u8]) -> bool {
     memchr::memmem::find_iter(bytes, b"://").any(|at| {
         let rest = &bytes[at..bytes.len().min(at + URL_BYTES_MAX)];
         let is_end = |byte: &u8| byte.is_ascii_whitespace() || b"\"'<>".contains(byte);

@@ -2,7 +2,7 @@
 //! without pulling it.
 //!
 //! The layer's facts already contain its entries. A capture adds the files that catalogers parsed.
-//! If a file is too large to store, or has a URL with credentials,
+//! If a file is too large to store, or has credentials,
 //! the capture records only which cataloger read it. The results
 //! for that file stay valid until the cataloger's version changes. [`replay`] returns `None` if it
 //! needs data that was not captured. The layer is then read again, so results are never incomplete.
@@ -15,7 +15,9 @@ use crate::limits::{CAPTURED_BODY_BYTES_MAX, CAPTURED_BYTES_MAX, LINK_HOPS_MAX};
 use kedge_artifact::digest::Digest;
 use kedge_artifact::image::FileKind;
 use kedge_artifact::problem::Problem;
-use kedge_catalogers::{BINARY, CATALOGERS, FACTS_VERSION, SelectedReader, binary, has_secret_url};
+use kedge_catalogers::{
+    BINARY, CATALOGERS, FACTS_VERSION, SelectedReader, binary, has_credentials,
+};
 use serde::{Deserialize, Serialize};
 use std::collections::HashMap;
 use std::io::{Read as _, Write as _};
@@ -147,7 +149,7 @@ impl Capture {
 
     fn pack(&mut self, bytes: &[u8], digest: Option<Digest>) -> Option<Body> {
         let is_archive = bytes.starts_with(b"PK");
-        if is_archive || bytes.len() > CAPTURED_BODY_BYTES_MAX || has_secret_url(bytes) {
+        if is_archive || bytes.len() > CAPTURED_BODY_BYTES_MAX || has_credentials(bytes) {
             return None;
         }
         if let Some((at, bytes)) = digest.and_then(|digest| self.known.get(&digest).copied()) {

@@ -38,6 +38,8 @@ struct Item<'a> {
     is_read: bool,
     /// True for a `package.json` outside the workspaces of the projects above it.
     is_independent: bool,
+    /// True for test data and examples.
+    is_for_development: bool,
 }
 
 impl Item<'_> {
@@ -67,7 +69,7 @@ impl Item<'_> {
 
     fn leftover_with(&self, code: &'static str, is_gap: bool, message: String) -> Option<Leftover> {
         let path = self.path.clone();
-        Some(match is_gap && evidence::is_for_development(&path) {
+        Some(match is_gap && self.is_for_development {
             true => Leftover { path, code: DEVELOPMENT_NOT_READ, message, is_gap: false },
             false => Leftover { path, code, message, is_gap },
         })
@@ -120,7 +122,8 @@ impl<'a> Squash<'a> {
         sightings: &mut Vec<Sighting>,
         is_project: bool,
     ) -> Vec<Leftover> {
-        let items = self.items();
+        let mut items = self.items();
+        mark_shipped(&mut items);
         let cover = self.cover(&items, sightings, is_project);
         self.find_versions(sightings, &cover);
         self.downgrade_test_data_gaps(is_project);
@@ -137,8 +140,7 @@ impl<'a> Squash<'a> {
             for package in
                 pinned.filter(|it| !cover.locks.is_listed_for(&item.project(it.kind), it))
             {
-                let development =
-                    package.development || is_project && evidence::is_for_development(&item.path);
+                let development = package.development || is_project && item.is_for_development;
                 let package = Package { development, ..package.clone() };
                 sightings.push(self.sighting(package, &item.path, item.place));
             }
@@ -227,6 +229,7 @@ impl<'a> Squash<'a> {
                 is_independent: split(&visible.path).1 == "package.json"
                     && !is_build_output(&visible.path)
                     && self.of_manifest(&visible.path) != Provenance::Local,
+                is_for_development: evidence::is_for_development(&visible.path),
                 is_read: selected.is_some_and(|it| !matches!(it, SelectedReader::Binary)),
             })
         });
@@ -399,6 +402,18 @@ impl<'a> Squash<'a> {
                 None => Problem::info("no_os_packages", "", "no OS packages found"),
             });
         }
+    }
+}
+
+/// A project that another one needs at run time is not an example.
+fn mark_shipped(items: &mut [Item<'_>]) {
+    let declarations =
+        items.iter().filter(|item| !item.is_for_development).filter_map(Item::declaration);
+    let shipped: HashSet<String> =
+        declarations.flat_map(|it| it.shipped_directories.clone()).collect();
+
+    for item in items {
+        item.is_for_development &= !shipped.contains(split(item.root()).1);
     }
 }
 

@@ -14,7 +14,7 @@ use kedge_artifact::provenance::Provenance;
 use kedge_catalogers::development::DirectDependency;
 use kedge_catalogers::evidence::{self, Role};
 use kedge_catalogers::graph::FileGraph;
-use kedge_catalogers::{CatalogResult, Reads, SelectedReader, Selection};
+use kedge_catalogers::{CatalogResult, Reads, SETTINGS_FILES, SelectedReader, Selection};
 use std::collections::{BTreeMap, HashMap, HashSet};
 
 /// The packages of each list, by its path.
@@ -198,7 +198,7 @@ impl Squash<'_> {
         manifests.collect()
     }
 
-    /// Adds the files from which a manifest can inherit versions.
+    /// Adds the files from which a manifest can inherit versions, and the settings of its resolver.
     fn with_workspace(&self, own: Fingerprint, path: &str, may_be_member: bool) -> Fingerprint {
         let (directory, name) = split(path);
         let facts = |directory: &str, name: &str| {
@@ -213,10 +213,11 @@ impl Squash<'_> {
         let roots = directories().skip(1).filter(|_| may_be_member);
         let roots = roots.filter_map(|at| facts(at, name)).filter(is_root);
 
-        let of_pnpm = directories().filter(|_| name == "package.json");
-        let of_pnpm = of_pnpm.filter_map(|at| facts(at, "pnpm-workspace.yaml"));
+        let settings = SETTINGS_FILES.iter().filter(|(manifest, _)| *manifest == name);
+        let settings =
+            settings.flat_map(|(_, file)| directories().filter_map(move |at| facts(at, file)));
         roots
-            .chain(of_pnpm)
+            .chain(settings)
             .filter_map(|it| it.fingerprint.as_deref().copied())
             .fold(own, Fingerprint::joined)
     }

@@ -286,8 +286,13 @@ fn pnpm((old, new): Upgrade<'_>, origin: &Origin) -> Vec<StepInstruction> {
 
     // pnpm keeps the old version in `node_modules` for a week.
     let install = "pnpm install --no-frozen-lockfile && pnpm prune";
-    let command = format!("npm pkg set 'pnpm.overrides[{name}@{from}]={to}' && {install}");
-    let setting = format!("overrides:\n  '{name}@{from}': {to}");
+
+    // An earlier override would still apply, so it is replaced. This selector also fits later fixes.
+    let earlier =
+        origin.overrides.iter().filter_map(|entry| entry.keys.last()).find(|key| is_safe_key(key));
+    let selector = earlier.cloned().unwrap_or_else(|| format!("{name}@{}", series_range(from)));
+    let command = format!("npm pkg set 'pnpm.overrides[{selector}]=^{to}' && {install}");
+    let setting = format!("overrides:\n  '{selector}': ^{to}");
     vec![
         instruction("pnpm 10 or earlier", "sh", command),
         instruction(
@@ -338,6 +343,10 @@ fn npm_workspaces(origin: &Origin) -> Option<String> {
     Some(options)
 }
 
+fn is_safe_key(key: &str) -> bool {
+    key.chars().all(|c| c.is_ascii_alphanumeric() || "@/._-^~<>* ".contains(c))
+}
+
 fn npm_override((old, new): Upgrade<'_>, origin: &Origin) -> Option<String> {
     let name = &old.name;
     let update = format!("npm update {name}");
@@ -351,12 +360,13 @@ fn npm_override((old, new): Upgrade<'_>, origin: &Origin) -> Option<String> {
     // An earlier override would still apply, so it is replaced.
     let range = format!("^{}", new.version);
     if !origin.overrides.is_empty() {
-        let is_safe = |key: &String| {
-            key.chars().all(|c| c.is_ascii_alphanumeric() || "@/._-^~<>* ".contains(c))
-        };
         let entries = origin.overrides.iter().map(|entry| {
             let path: String = entry.keys.iter().skip(1).flat_map(|key| ["[", key, "]"]).collect();
-            entry.keys.iter().all(is_safe).then(|| format!("'overrides{path}={range}'"))
+            entry
+                .keys
+                .iter()
+                .all(|key| is_safe_key(key))
+                .then(|| format!("'overrides{path}={range}'"))
         });
         return Some(format!(
             "npm pkg set {} && {update}",

@@ -49,13 +49,18 @@ const WORDS: [&str; 40] = [
     "typings",
 ];
 
+/// Names of such groups whose words also occur in other names.
+const NAMES: [&str; 3] = ["github-actions", "pre-commit", "precommit"];
+
 /// Returns true if `name` indicates a development group, such as `dev` or `test-integration`.
 #[must_use]
 pub fn is_group(name: &str) -> bool {
     let mut words = name.split(|c: char| !c.is_ascii_alphanumeric());
     let is_running = ["prod", "production", "deploy", "deployment", "server", "runtime"];
     let has = |list: &[&str], word: &str| list.iter().any(|one| word.eq_ignore_ascii_case(one));
-    !words.clone().any(|word| has(&is_running, word)) && words.any(|word| has(&WORDS, word))
+
+    has(&NAMES, name)
+        || !words.clone().any(|word| has(&is_running, word)) && words.any(|word| has(&WORDS, word))
 }
 
 /// Returns the IDs of packages that are reachable only through development relationships. The
@@ -101,10 +106,12 @@ mod tests {
 
     #[test]
     fn development_groups_are_detected_by_name() {
-        for name in ["dev", "test", "Docs", "test-integration", "lint_ci"] {
+        for name in ["dev", "test", "Docs", "test-integration", "lint_ci", "pre-commit"] {
             assert!(is_group(name), "{name}");
         }
-        for name in ["main", "prod", "production", "deploy", "server", "gpu", "dev-server", ""] {
+        for name in
+            ["main", "prod", "production", "deploy", "server", "gpu", "github", "dev-server", ""]
+        {
             assert!(!is_group(name), "{name}");
         }
     }

@@ -36,7 +36,7 @@ static REQUIREMENT: LazyLock<Regex> = LazyLock::new(|| {
 
 /// `gem "name", "~> 1.0", ">= 1.0.1"`, or the same in a gemspec.
 static GEM: LazyLock<Regex> = LazyLock::new(|| {
-    let pattern = r#"(?m)^(?<start>\s*(?:gem|\w+\.add\w*_dependency)[ (]+(?<quote>["'])(?<name>[\w.-]+)["'], *)(?<ranges>["'][<>=~! ]*\d[^"']*["'](?:, *["'][<>=~! ]*\d[^"']*["'])*)"#;
+    let pattern = r#"(?m)^(?<start>\s*(?:gem|\w+\.add\w*_dependency)[ (]+(?<quote>["'])(?<name>[\w.-]+)["'],\s*)(?<ranges>["'][<>=~! ]*\d[^"']*["'](?:, *["'][<>=~! ]*\d[^"']*["'])*)"#;
     Regex::new(pattern).expect("the pattern is valid")
 });
 
@@ -291,7 +291,7 @@ mod tests {
     fn line_formats_keep_the_rest_of_the_line() {
         assert_edits(
             "Gemfile",
-            "gem 'a-b', '~> §', '>= §.1', require: false\ngem \"a-bc\", \"1.0\"\n",
+            "gem 'a-b', '~> §', '>= §.1', require: false\ngem \"a-bc\", \"1.0\"\ngem 'a-b',\n  '§'\n",
         );
         assert_edits("requirements.in", "a.b==§  # why\nc==1.0\n");
         assert_edits(

@@ -9,8 +9,9 @@ use std::fs;
 use std::io::{self, Write as _};
 use std::path::Path;
 
-/// Directories with installed packages, which a package manager replaces from the lock file.
-const INSTALLED: [&str; 3] = ["node_modules", ".venv", ".gradle"];
+/// Installed packages and their lists, which a package manager replaces from the lock file.
+const INSTALLED: [&str; 6] =
+    ["node_modules", ".venv", ".gradle", ".pnp.cjs", ".pnp.js", ".pnp.data.json"];
 
 /// The content of files by relative path. `None` stands for a file that does not exist.
 type Contents = BTreeMap<String, Option<Vec<u8>>>;

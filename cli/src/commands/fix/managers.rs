@@ -36,6 +36,16 @@ pub(super) enum Manager {
     Bundler,
 }
 
+/// The packages that an update may move.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Reach {
+    Package,
+    /// Also those that need it, and the dependencies that hold them back.
+    Relatives,
+    /// The same, to any major version.
+    MajorRelatives,
+}
+
 impl From<io::Error> for ToolError {
     fn from(error: io::Error) -> Self {
         Self::Failed(format!("cannot change the temporary copy: {error}"))
@@ -61,15 +71,16 @@ impl Manager {
         })
     }
 
-    /// Updates the package and `others`, as far as the declared ranges allow.
+    /// Updates the package, as far as the declared ranges allow.
     pub(super) async fn update(
         self,
         upgrade: &Upgrade,
-        others: &[Locked],
+        reach: Reach,
         files: &mut Files,
     ) -> Result<(), ToolError> {
         let Upgrade { name, from, to, .. } = upgrade;
         let own = upgrade.locked();
+        let others = if reach == Reach::Package { &[][..] } else { &upgrade.ancestors };
         let all = || others.iter().chain([&own]);
         let names = || all().map(|package| package.name.clone());
 
@@ -128,10 +139,19 @@ impl Manager {
                 )
             }
             Self::Composer => {
-                Tool::new("composer", &COMPOSER).with(["--with-dependencies"]).with(names())
+                let option = if reach == Reach::Package {
+                    "--with-dependencies"
+                } else {
+                    "--with-all-dependencies"
+                };
+                Tool::new("composer", &COMPOSER).with([option]).with(names())
             }
             Self::Bundler => {
-                Tool::new("bundle", &["lock", "--conservative", "--update"]).with(names())
+                let keeps_major = reach != Reach::MajorRelatives && !upgrade.is_major();
+                let tool = Tool::new("bundle", &["lock"])
+                    .with((reach == Reach::Package).then_some("--conservative"));
+                let tool = tool.with(["--minor", "--strict"].into_iter().filter(|_| keeps_major));
+                tool.with(["--update"]).with(names())
             }
         };
         run(tool, upgrade, files).await
@@ -148,9 +168,13 @@ impl Manager {
                 Tool::new("yarn", &YARN_CLASSIC).with([files.workspace.scratch("node_modules")])
             }
             Self::Uv => Tool::new("uv", &["lock", "--no-build"]),
-            // Before version 2, `poetry lock` upgrades everything.
+            // Before version 2, `poetry lock` upgrades everything unless it has this option.
             Self::Poetry => {
-                Tool::new("poetry", &["update", "--lock", "--no-interaction", &upgrade.name])
+                let help = Tool::new("poetry", &["lock", "--help"])
+                    .run(&files.root().join(&upgrade.directory))
+                    .await?;
+                Tool::new("poetry", &["lock", "--no-interaction"])
+                    .with(help.contains("--no-update").then_some("--no-update"))
             }
             Self::Cargo => Tool::new("cargo", &["update", "--workspace"]),
             Self::Composer => Tool::new("composer", &COMPOSER).with(["--lock"]),
@@ -232,7 +256,10 @@ async fn run(tool: Tool, upgrade: &Upgrade, files: &mut Files) -> Result<(), Too
         .with_variable("YARN_ENABLE_SCRIPTS", "false");
     let tool = tool
         .with_variable("BUNDLE_FROZEN", "false")
+        .with_variable("BUNDLE_DEPLOYMENT", "false")
         .with_variable("POETRY_VIRTUALENVS_CREATE", "false");
+
+    thaw_bundler(upgrade, files)?;
 
     files.watch(&upgrade.project);
     let result = tool.run(&files.root().join(&upgrade.directory)).await;
@@ -240,6 +267,17 @@ async fn run(tool: Tool, upgrade: &Upgrade, files: &mut Files) -> Result<(), Too
         files.write(path, &text)?;
     }
     result.map(drop)
+}
+
+/// The project's settings take precedence over variables. This change of the copy is never applied.
+fn thaw_bundler(upgrade: &Upgrade, files: &Files) -> io::Result<()> {
+    let path = upgrade.path(".bundle/config");
+    let Some(settings) = files.read(&path) else { return Ok(()) };
+
+    let freezes =
+        |line: &str| line.starts_with("BUNDLE_FROZEN") || line.starts_with("BUNDLE_DEPLOYMENT");
+    let kept: String = settings.split_inclusive('\n').filter(|line| !freezes(line)).collect();
+    std::fs::write(files.root().join(path), kept)
 }
 
 /// Upgrades a Go module. Returns the new version of Go if the project now needs a later one.

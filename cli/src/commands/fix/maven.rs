@@ -48,15 +48,20 @@ pub(super) async fn make(
     }
 
     let how = match method {
-        Method::Package => "raised the declared version",
+        Method::Package => "raised the declared version".to_owned(),
+        Method::Exact => return Ok(Attempt::NotApplicable),
         Method::Parents | Method::ParentRanges | Method::MajorParents => {
-            is_edited = false;
+            let mut upgraded = Vec::new();
             for parent in &parents {
-                if let Some(to) = newest(bench, upgrade, parent, method).await? {
-                    is_edited |= set_version(bench, &paths, parent, &to)?;
+                if let Some(to) = newest(bench, upgrade, parent, method).await?
+                    && set_version(bench, &paths, parent, &to)?
+                {
+                    upgraded.push(format!("{} {} → {to}", parent.name, parent.version));
                 }
             }
-            "upgraded the parent, BOM or dependency that selects it"
+
+            is_edited = !upgraded.is_empty();
+            format!("upgraded {}", upgraded.join(", "))
         }
         Method::Override => {
             let entries: Vec<_> = upgrade
@@ -66,7 +71,7 @@ pub(super) async fn make(
                 .collect();
             let path = outermost_parent(bench, &upgrade.project);
             is_edited = bench.files.edit(&path, |text| pom::with_managed(text, &entries))?;
-            "added an entry to dependencyManagement"
+            "added an entry to dependencyManagement".to_owned()
         }
     };
     if !is_edited {
@@ -158,7 +163,7 @@ async fn newest(
         tokio::task::spawn_blocking(move || repository.published_versions(&directory)).await;
 
     let common_count = match method {
-        Method::Package | Method::Parents => 2,
+        Method::Package | Method::Exact | Method::Parents => 2,
         Method::ParentRanges => 1,
         Method::MajorParents | Method::Override => 0,
     };
@@ -172,10 +177,14 @@ fn later_release(current: &str, versions: Vec<String>, common_count: usize) -> O
     };
     let own = numbers(current);
 
+    // The oldest releases of some libraries are named after a day, such as 20030211.
+    let is_date = |numbers: &[u64]| numbers.first().is_some_and(|first| *first > 19_000_000);
+
     let is_candidate = |version: &String| {
         let other = numbers(version);
         (qualifier(version).is_empty() || qualifier(version) == qualifier(current))
             && other > own
+            && is_date(&other) == is_date(&own)
             && other.iter().take(common_count).eq(own.iter().take(common_count))
     };
     versions.into_iter().filter(is_candidate).max_by_key(|version| numbers(version))
@@ -187,8 +196,17 @@ mod tests {
 
     #[test]
     fn the_newest_release_stays_in_the_series_and_is_no_milestone() {
-        let versions = ["3.2.0", "3.2.10", "3.2.9", "3.3.1", "3.4.0-M1", "4.0.0", "4.1.0-RC1"]
-            .map(str::to_owned);
+        let versions = [
+            "3.2.0",
+            "3.2.10",
+            "3.2.9",
+            "3.3.1",
+            "3.4.0-M1",
+            "4.0.0",
+            "4.1.0-RC1",
+            "20030211.134440",
+        ]
+        .map(str::to_owned);
 
         for (common_count, expected) in [(2, "3.2.10"), (1, "3.3.1"), (0, "4.0.0")] {
             assert_eq!(

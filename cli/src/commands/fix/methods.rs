@@ -1,7 +1,7 @@
 //! Tries the ways to make an upgrade, from the smallest change to the most intrusive one.
 
 use super::files::Files;
-use super::managers::{self, Manager};
+use super::managers::{self, Manager, Reach};
 use super::proof::{self, Objection};
 use super::upgrade::{Locked, Upgrade};
 use super::{editors, maven, ranges, requirements};
@@ -18,6 +18,8 @@ use kedge_plan::is_major_upgrade;
 pub(super) enum Method {
     /// Updates only the package. Its own ranges and overrides are raised if they exclude the target.
     Package,
+    /// Selects exactly the target, for a range that also allows a later major version.
+    Exact,
     /// Also updates the packages that need it, within their ranges.
     Parents,
     /// Also lets direct dependencies move within their major version.
@@ -27,8 +29,9 @@ pub(super) enum Method {
     Override,
 }
 
-const METHODS: [Method; 5] = [
+const METHODS: [Method; 6] = [
     Method::Package,
+    Method::Exact,
     Method::Parents,
     Method::ParentRanges,
     Method::MajorParents,
@@ -38,7 +41,7 @@ const METHODS: [Method; 5] = [
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Outcome {
     /// How the change was made.
-    Fixed(&'static str),
+    Fixed(String),
     NeedsConsent(String),
     /// No change passed the scan.
     Dropped(String),
@@ -62,7 +65,7 @@ impl Outcome {
 
 /// What a method has done to the files.
 pub(super) enum Attempt {
-    Made(&'static str),
+    Made(String),
     NeedsConsent(String),
     NotApplicable,
 }
@@ -104,7 +107,8 @@ impl Bench<'_> {
                     }
                 }
                 Ok(Attempt::Made(_)) => objections.push(Objection::Ineffective(
-                    "the packages that need it allow no fixed version".into(),
+                    "the declared ranges, or the versions of the runtime, allow no fixed version"
+                        .into(),
                 )),
                 Ok(Attempt::NeedsConsent(what)) => objections.push(Objection::NeedsConsent(what)),
                 Ok(Attempt::NotApplicable) => {}
@@ -146,7 +150,7 @@ impl Bench<'_> {
             }
             _ if method != Method::Package => Ok(Attempt::NotApplicable),
             "txt" if upgrade.kind == PackageKind::Python => {
-                requirements::make(&mut self.files, upgrade).await
+                requirements::make(&mut self.files, upgrade, before).await
             }
             // `go mod vendor` would change the copies of many modules.
             "mod" if self.files.read(&upgrade.path("vendor/modules.txt")).is_none() => {
@@ -155,7 +159,7 @@ impl Bench<'_> {
                         "{} {} needs Go {go}",
                         upgrade.name, upgrade.to
                     )),
-                    Some(_) | None => Attempt::Made("raised the requirement"),
+                    Some(_) | None => Attempt::Made("raised the requirement".to_owned()),
                 })
             }
             _ => Ok(Attempt::NotApplicable),
@@ -174,29 +178,38 @@ impl Bench<'_> {
 
         let how = match method {
             Method::Package => {
-                manager.update(upgrade, &[], files).await?;
+                manager.update(upgrade, Reach::Package, files).await?;
                 match (has_raised_override, has_raised_range) {
                     (true, _) => "raised its override",
                     (false, true) => "raised the declared version",
                     (false, false) => "updated within the declared ranges",
                 }
             }
-            _ if upgrade.ancestors.is_empty() => return Ok(Attempt::NotApplicable),
-            Method::Parents => {
-                manager.update(upgrade, &upgrade.ancestors, files).await?;
-                "updated the packages that need it"
+            Method::Exact => return select_exactly(files, manager, upgrade).await,
+            Method::Parents
+                if !upgrade.ancestors.is_empty()
+                    || matches!(manager, Manager::Bundler | Manager::Composer) =>
+            {
+                manager.update(upgrade, Reach::Relatives, files).await?;
+                if has_raised_override {
+                    "raised its override"
+                } else {
+                    "updated the related packages"
+                }
             }
+            Method::Parents => return Ok(Attempt::NotApplicable),
+            _ if upgrade.ancestors.is_empty() => return Ok(Attempt::NotApplicable),
             Method::ParentRanges | Method::MajorParents => {
                 return raise_parents(files, manager, upgrade, method == Method::MajorParents)
                     .await;
             }
             Method::Override if manager.add_override(upgrade, files).await? => {
-                manager.update(upgrade, &[], files).await?;
+                manager.update(upgrade, Reach::Package, files).await?;
                 "added an override"
             }
             Method::Override => return Ok(Attempt::NotApplicable),
         };
-        Ok(Attempt::Made(how))
+        Ok(Attempt::Made(how.to_owned()))
     }
 }
 
@@ -214,7 +227,10 @@ fn outcome(objections: Vec<Objection>, errors: &[ToolError]) -> Outcome {
         (Some(Objection::Harmful(what)), _) | (Some(Objection::Ineffective(what)), None) => {
             Outcome::Dropped(what)
         }
-        (_, Some(_)) => Outcome::Failed(errors[0].to_string()),
+        (Some(Objection::Ineffective(what)), Some(_)) => {
+            Outcome::Failed(format!("{what}; in another attempt, {}", errors[0]))
+        }
+        (None, Some(_)) => Outcome::Failed(errors[0].to_string()),
         (None, None) => Outcome::Manual,
     }
 }
@@ -266,6 +282,44 @@ fn raise_overrides(files: &mut Files, upgrade: &Upgrade) -> Result<bool, ToolErr
     Ok(has_changed)
 }
 
+/// Returns the path and the text of each file with the project's ranges.
+fn manifest_texts(files: &Files, upgrade: &Upgrade) -> Vec<(String, String)> {
+    let paths = upgrade.manifests.iter().cloned().chain([upgrade.path("pnpm-workspace.yaml")]);
+    let paths = paths.filter(|path| *path != upgrade.project);
+    paths.filter_map(|path| Some((path.clone(), files.read(&path)?))).collect()
+}
+
+/// Locks the target with a temporary pin, and then restores the ranges. uv and Cargo select a version themselves,
+/// and Yarn selects again for each range.
+async fn select_exactly(
+    files: &mut Files,
+    manager: Manager,
+    upgrade: &Upgrade,
+) -> Result<Attempt, ToolError> {
+    let Upgrade { kind, name, from, to, .. } = upgrade;
+    let texts = manifest_texts(files, upgrade);
+
+    let operator = if manager == Manager::Poetry { "==" } else { "" };
+    let mut pin = |range: &str| {
+        [from, to]
+            .iter()
+            .any(|it| ranges::allows(*kind, range, it))
+            .then(|| format!("{operator}{to}"))
+    };
+    let can_pin =
+        matches!(manager, Manager::Npm | Manager::Pnpm | Manager::Poetry | Manager::Composer);
+    if !can_pin || !edit_ranges(files, upgrade, name, &mut pin)? {
+        return Ok(Attempt::NotApplicable);
+    }
+    manager.update(upgrade, Reach::Package, files).await?;
+
+    for (path, text) in texts {
+        files.write(&path, &text)?;
+    }
+    manager.lock(upgrade, files).await?;
+    Ok(Attempt::Made("updated to the first fixed version".to_owned()))
+}
+
 /// Widens the ranges of the direct dependencies, so that the package manager can choose their versions. Then gives
 /// each range its own form again, starting at the chosen version.
 async fn raise_parents(
@@ -275,11 +329,7 @@ async fn raise_parents(
     is_major: bool,
 ) -> Result<Attempt, ToolError> {
     let kind = upgrade.kind;
-    let paths = upgrade.manifests.iter().cloned().chain([upgrade.path("pnpm-workspace.yaml")]);
-    let texts: Vec<(String, String)> = paths
-        .filter(|it| *it != upgrade.project)
-        .filter_map(|it| Some((it.clone(), files.read(&it)?)))
-        .collect();
+    let texts = manifest_texts(files, upgrade);
 
     let mut is_widened = false;
     for Locked { name, version } in &upgrade.parents {
@@ -292,7 +342,9 @@ async fn raise_parents(
     if !is_widened {
         return Ok(Attempt::NotApplicable);
     }
-    manager.update(upgrade, &upgrade.ancestors, files).await?;
+    manager
+        .update(upgrade, if is_major { Reach::MajorRelatives } else { Reach::Relatives }, files)
+        .await?;
 
     for (path, text) in texts {
         files.write(&path, &text)?;
@@ -310,7 +362,7 @@ async fn raise_parents(
     }
 
     manager.lock(upgrade, files).await?;
-    Ok(Attempt::Made("upgraded the direct dependencies that need it"))
+    Ok(Attempt::Made("upgraded the direct dependencies that need it".to_owned()))
 }
 
 fn locked_packages(files: &Files, path: &str) -> Vec<Locked> {

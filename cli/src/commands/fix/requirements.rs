@@ -4,6 +4,7 @@
 use super::files::Files;
 use super::methods::{Attempt, raise_ranges};
 use super::upgrade::{Locked, Upgrade};
+use crate::commands::scan::trial::Trial;
 use crate::tool::{Tool, ToolError};
 use kedge_plan::is_plain_package;
 use kedge_sbom::python_name;
@@ -22,6 +23,11 @@ static PIN: LazyLock<Regex> = LazyLock::new(|| {
 /// The version of Python in the header that pip-compile or uv wrote.
 static PYTHON: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(r"(?mi)^#.*(?:with Python |--python-version[ =])(3\.\d+)")
+        .expect("the pattern is valid")
+});
+
+static NO_WHEEL: LazyLock<Regex> = LazyLock::new(|| {
+    Regex::new(r"([\w.-]+)(?:[=<>]\S*)? (?:has|have) no usable wheels")
         .expect("the pattern is valid")
 });
 
@@ -51,15 +57,51 @@ fn pins(text: &str) -> Vec<Pin<'_>> {
     pins.collect()
 }
 
-pub(super) async fn make(files: &mut Files, upgrade: &Upgrade) -> Result<Attempt, ToolError> {
+pub(super) async fn make(
+    files: &mut Files,
+    upgrade: &Upgrade,
+    trial: &Trial,
+) -> Result<Attempt, ToolError> {
     let text = files.read(&upgrade.project).unwrap_or_default();
     let before = pins(&text);
     if before.iter().filter(|pin| pin.name == upgrade.name).count() != 1 {
         return Ok(Attempt::NotApplicable);
     }
 
-    let resolved = resolve(files, upgrade, &text).await?;
+    // Only a build script can tell what a package without a wheel needs, so such a pin is left as it is.
+    let mut skipped: Vec<String> = Vec::new();
+    let resolved = loop {
+        let error = match resolve(files, upgrade, &text, &skipped).await {
+            Ok(resolved) => break resolved,
+            Err(error) => error,
+        };
+
+        let name = NO_WHEEL.captures(&error.to_string()).map(|found| python_name(&found[1]));
+        let is_other_pin = |name: &String| {
+            *name != upgrade.name
+                && !skipped.contains(name)
+                && before.iter().any(|pin| pin.name == *name)
+        };
+        skipped.push(name.filter(is_other_pin).ok_or(error)?);
+    };
     files.write(&upgrade.project, &patched(&text, &resolved))?;
+
+    // A file for development is installed together with this one, so a shared pin moves in both.
+    let projects = trial
+        .sbom
+        .projects
+        .iter()
+        .filter(|it| it.directory.trim_start_matches('/') == upgrade.directory);
+    for path in projects.map(|it| it.path.trim_start_matches('/')).filter(|it| it.ends_with(".txt"))
+    {
+        let is_shared = |pin: &Pin<'_>| {
+            before.iter().any(|it| it.name == pin.name && it.version == pin.version)
+        };
+        let can_move = |pin: &Pin<'_>| {
+            is_shared(pin) && (pin.hashes_span.is_empty() || resolved.contains("--hash="))
+        };
+        files.edit(path, |other| Some(with_versions(other, &resolved, &can_move)))?;
+    }
 
     // The file that the pins were compiled from must allow them.
     for new in
@@ -72,11 +114,21 @@ pub(super) async fn make(files: &mut Files, upgrade: &Upgrade) -> Result<Attempt
             raise_ranges(files, upgrade, &locked, new.version)?;
         }
     }
-    Ok(Attempt::Made("raised the pin"))
+
+    Ok(Attempt::Made(if skipped.is_empty() {
+        "raised the pin".to_owned()
+    } else {
+        format!("raised the pin, without checking the requirements of {}", skipped.join(", "))
+    }))
 }
 
 /// Returns uv's pins. It prefers the versions that its output file already has.
-async fn resolve(files: &Files, upgrade: &Upgrade, text: &str) -> Result<String, ToolError> {
+async fn resolve(
+    files: &Files,
+    upgrade: &Upgrade,
+    text: &str,
+    skipped: &[String],
+) -> Result<String, ToolError> {
     let pins = pins(text);
     let options =
         text.lines().filter(|line| INDEX_OPTIONS.iter().any(|option| line.starts_with(option)));
@@ -99,6 +151,13 @@ async fn resolve(files: &Files, upgrade: &Upgrade, text: &str) -> Result<String,
     std::fs::write(&input, wanted.join("\n"))?;
     std::fs::write(&output, preferred.join("\n"))?;
 
+    // An override whose marker never holds removes its package.
+    let overrides = files.workspace.scratch("overrides.txt");
+    let lines = skipped
+        .iter()
+        .map(|name| format!("{name}; sys_platform == 'none' and sys_platform != 'none'"));
+    std::fs::write(&overrides, lines.collect::<Vec<_>>().join("\n"))?;
+
     let mut tool = Tool::new(
         "uv",
         &["pip", "compile", "--quiet", "--no-header", "--no-annotate", "--no-build"],
@@ -107,21 +166,25 @@ async fn resolve(files: &Files, upgrade: &Upgrade, text: &str) -> Result<String,
     tool = tool.with(pins.iter().any(|pin| !pin.marker.is_empty()).then_some("--universal"));
     tool = tool.with(PYTHON.captures(text).map(|found| format!("--python-version={}", &found[1])));
 
-    tool.with(["--output-file"])
+    tool.with(["--overrides"])
+        .with([&overrides])
+        .with(["--output-file"])
         .with([&output, &input])
         .run(&files.root().join(&upgrade.directory))
         .await?;
     Ok(std::fs::read_to_string(output)?)
 }
 
-/// Returns the text with the resolved versions. A generated file also gets the packages that are new.
-fn patched(text: &str, resolved: &str) -> String {
-    let old_pins = pins(text);
+fn newline_of(text: &str) -> &'static str {
+    if text.contains("\r\n") { "\r\n" } else { "\n" }
+}
+
+/// Gives the pins that may move their resolved versions and hashes.
+fn with_versions(text: &str, resolved: &str, may_move: &dyn Fn(&Pin<'_>) -> bool) -> String {
     let new_pins = pins(resolved);
-    let newline = if text.contains("\r\n") { "\r\n" } else { "\n" };
     let mut patched = text.to_owned();
 
-    for old in old_pins.iter().rev() {
+    for old in pins(text).iter().rev().filter(|pin| may_move(pin)) {
         let namesakes = || new_pins.iter().filter(|new| new.name == old.name);
         let Some(new) =
             namesakes().next().filter(|_| namesakes().all(|new| new.version != old.version))
@@ -129,12 +192,21 @@ fn patched(text: &str, resolved: &str) -> String {
             continue;
         };
 
-        patched.replace_range(
-            old.hashes_span.clone(),
-            &resolved[new.hashes_span.clone()].replace('\n', newline),
-        );
+        if !old.hashes_span.is_empty() {
+            let hashes = resolved[new.hashes_span.clone()].replace('\n', newline_of(text));
+            patched.replace_range(old.hashes_span.clone(), &hashes);
+        }
         patched.replace_range(old.version_span.clone(), new.version);
     }
+    patched
+}
+
+/// Returns the text with the resolved versions. A generated file also gets the packages that are new.
+fn patched(text: &str, resolved: &str) -> String {
+    let old_pins = pins(text);
+    let new_pins = pins(resolved);
+    let newline = newline_of(text);
+    let mut patched = with_versions(text, resolved, &|_| true);
 
     // pip-compile omits these unless it is asked for them.
     let is_implied = |pin: &Pin<'_>| matches!(&*pin.name, "pip" | "setuptools");

@@ -60,14 +60,15 @@ impl Summary {
             added.join(", ")
         };
 
-        let others =
-            proof::moved(before, after, project).into_iter().filter(|(old, _)| old.name != *name);
+        let others = proof::moved(before, after, project).into_iter().filter(|(old, _)| {
+            old.name != *name && !how.contains(&format!(" {} {} →", old.name, old.version))
+        });
         let others: Vec<String> =
             others.map(|(old, to)| format!("{} {} → {to}", old.name, old.version)).collect();
         let how = if others.is_empty() {
-            (*how).to_owned()
+            how.clone()
         } else {
-            format!("{how}: {}", listed(others.iter().map(String::as_str)))
+            format!("{how}; also moved {}", listed(others.iter().map(String::as_str)))
         };
 
         let ids = |trial| {

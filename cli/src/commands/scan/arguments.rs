@@ -141,6 +141,10 @@ pub(crate) struct ScanArgs {
 }
 
 impl ScanArgs {
+    pub(crate) const fn runs_build_tools(&self) -> bool {
+        self.target_flags.run_build_tools
+    }
+
     pub(super) fn hides(&self, severity: SeverityRank) -> bool {
         match self.severity.as_slice() {
             [] => false,

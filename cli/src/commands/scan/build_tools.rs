@@ -7,6 +7,7 @@ use crate::ui::Ui;
 use crate::workspace::Workspace;
 use kedge_artifact::sbom::Sbom;
 use kedge_catalogers::VERSION_NOT_EXACT;
+use kedge_catalogers::java::pom::POM_NOT_FOUND;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
@@ -21,12 +22,11 @@ const GRADLE_OPTIONS: [&str; 4] = [
 ];
 
 /// The last option keeps `project.assets.json` in the project's own directory.
-const DOTNET_OPTIONS: [&str; 6] = [
+const DOTNET_OPTIONS: [&str; 5] = [
     "restore",
     "--force-evaluate",
     "--disable-build-servers",
     "-p:NuGetAudit=false",
-    "-p:EnableWindowsTargeting=true",
     "-p:UseArtifactsOutput=false",
 ];
 
@@ -44,7 +44,7 @@ pub(crate) enum Build {
 /// Returns the files whose dependencies a build tool can resolve.
 pub(crate) fn unresolved(sbom: &Sbom, has_development: bool) -> Vec<&Path> {
     let is_unresolved = |code: &str| {
-        matches!(code, "lock_file_missing" | VERSION_NOT_EXACT)
+        matches!(code, "lock_file_missing" | POM_NOT_FOUND | VERSION_NOT_EXACT)
             || has_development && code.starts_with("development_")
     };
     let problems = sbom.problems.iter().filter(|problem| is_unresolved(&problem.code));
@@ -99,9 +99,21 @@ impl Build {
                 run_wrapped(root, directory, ["gradlew", "gradle"], &arguments).await
             }
             Self::Dotnet(file) => {
-                let tool = Tool::new("dotnet", &DOTNET_OPTIONS).with([root.join(file)]);
-                let tool = tool.with_variable("DOTNET_CLI_TELEMETRY_OPTOUT", "1");
-                tool.run(&root.join(file.parent().unwrap_or(file))).await.map(drop)
+                let directory = root.join(file.parent().unwrap_or(file));
+                let restore = || {
+                    let tool = Tool::new("dotnet", &DOTNET_OPTIONS).with([root.join(file)]);
+                    tool.with_variable("DOTNET_CLI_TELEMETRY_OPTOUT", "1")
+                };
+
+                // This option is not the default, because it downloads the reference packs of Windows.
+                match restore().run(&directory).await {
+                    Err(ToolError::Failed(what)) if what.contains("NETSDK1100") => restore()
+                        .with(["-p:EnableWindowsTargeting=true"])
+                        .run(&directory)
+                        .await
+                        .map(drop),
+                    result => result.map(drop),
+                }
             }
         }
     }

@@ -138,9 +138,10 @@ impl Revision {
     fn list(&self, reader_index: usize) -> Result<Vec<Entry>, TargetError> {
         let scanned = slashed(&self.path);
         let pathspec = format!("./{scanned}");
-        let listing = self
-            .checkout
-            .output(&["ls-tree", "-r", "-t", "-z", &self.commit, "--", &pathspec], b"")?;
+        let list = || {
+            self.checkout.output(&["ls-tree", "-r", "-t", "-z", &self.commit, "--", &pathspec], b"")
+        };
+        let listing = list().or_else(|_| self.fetch_directories().and_then(|()| list()))?;
         let absent: BTreeSet<PathBuf> = self.checkout.sparse(&self.path)?;
 
         // A record is `MODE TYPE ID<tab>PATH`.
@@ -161,6 +162,20 @@ impl Revision {
             Some(Entry { path: path.to_owned(), mode, id, size: 0, reader_index })
         };
         Ok(listing.split(|byte| *byte == 0).filter_map(entry).collect())
+    }
+
+    /// For a partial clone without the directories of earlier commits.
+    fn fetch_directories(&self) -> Result<(), TargetError> {
+        let Self { checkout, commit, .. } = self;
+        if !checkout.may_fetch {
+            return Err(checkout.failed(format!(
+                "the clone lacks directories of the commit; run: git diff --stat {commit}"
+            )));
+        }
+
+        let object = checkout.output(&["cat-file", "commit", commit], b"")?;
+        let object = String::from_utf8_lossy(&object);
+        checkout.fetch_files(&[object.split_whitespace().nth(1).unwrap_or_default()])
     }
 
     /// Also fetches the files that a partial clone lacks, or drops them if they cannot list packages.

@@ -4,6 +4,7 @@
 //! Sources: docs.gradle.org, "Declaring Dependencies" and "Version Catalogs"; scala-sbt.org,
 //! "Library dependencies".
 
+use super::requirement::Requirement;
 use super::{Declaration, Usage, is_exact, table};
 use crate::java::listed;
 use regex::Regex;
@@ -23,6 +24,30 @@ static GRADLE_DEPENDENCY: LazyLock<Regex> = LazyLock::new(|| {
         r#"|[rR]untime(?:Only)?|Library|[cC]ompileOnlyApi)|classpath|shadow|bundled?|embed(?:ded)?|deploy|earlib)"?(?:[ \t]*\([ \t\r\n]*|[ \t]+)([A-Za-z"'\[][^\n;]*)"#
     ))
 });
+
+/// The start of `add("implementation", …)` or `dependencies.implementation …`, with the configuration.
+static GRADLE_CALL: LazyLock<Regex> = LazyLock::new(|| {
+    regex(r#"\b(?:dependencies\.)?add[ (]+["'](\w+)["'] *,\s*|\bdependencies\.(\w+)[ (]+"#)
+});
+
+/// Any configuration, followed by coordinates or an entry of a catalog.
+static GRADLE_CUSTOM: LazyLock<Regex> = LazyLock::new(|| {
+    regex(
+        r#"(?m)(?:^|[{;])[ \t]*"?([A-Za-z]\w*)"?[ \t(]+(?:["'][\w-]+(?:\.[\w-]+)*:[\w.-]+[:"']|libs\.)"#,
+    )
+});
+
+/// Methods that take coordinates without adding a dependency.
+const NOT_CONFIGURATIONS: [&str; 6] =
+    ["because", "dependency", "dependencySet", "exclude", "module", "replacedBy"];
+
+/// Kotlin's plugin, which adds its standard library.
+static KOTLIN_PLUGIN: LazyLock<Regex> = LazyLock::new(|| {
+    regex(r#"(?m)(?:kotlin\("jvm"\)|\bid[ (]+["']org\.jetbrains\.kotlin\.jvm["']).*$"#)
+});
+
+static GRADLE_PROJECT: LazyLock<Regex> =
+    LazyLock::new(|| regex(r#"^project[^"']*["'][^"']*?([\w.-]+)["']"#));
 
 /// `group: 'g', name: 'a', version: '1'`, with `=` in Kotlin.
 static GRADLE_NAMED: LazyLock<Regex> = LazyLock::new(|| {
@@ -63,25 +88,60 @@ fn add(declaration: &mut Declaration, [group, artifact, version]: [&str; 3], usa
     declaration.add(&format!("{group}:{artifact}"), usage, pinned);
 }
 
-/// Returns the top-level `subprojects` blocks. The lock files of the subprojects list their
-/// dependencies, and Gradle writes none for the root.
-fn subproject_blocks(code: &str) -> Vec<Range<usize>> {
+/// Returns the outermost blocks with this name.
+fn blocks(code: &str, name: &str) -> Vec<Range<usize>> {
     let mut blocks = Vec::new();
     let mut depth = 0_usize;
-    let mut start = None;
+    let mut open = None;
 
     for (at, brace) in code.match_indices(['{', '}']) {
         if brace == "{" {
-            if depth == 0 {
-                start = code[..at].trim_end().ends_with("subprojects").then_some(at);
-            }
+            open = open.or_else(|| code[..at].trim_end().ends_with(name).then_some((at, depth)));
             depth += 1;
         } else {
             depth = depth.saturating_sub(1);
-            blocks.extend(start.take_if(|_| depth == 0).map(|start| start..at));
+            blocks.extend(open.take_if(|(_, own)| *own == depth).map(|(start, _)| start..at));
         }
     }
     blocks
+}
+
+/// `blocks` are sorted and do not overlap.
+fn is_inside(blocks: &[Range<usize>], at: usize) -> bool {
+    blocks
+        .get(blocks.partition_point(|block| block.end <= at))
+        .is_some_and(|block| block.contains(&at))
+}
+
+fn is_for_development(configuration: &str) -> bool {
+    configuration == "classpath"
+        || configuration.starts_with("test")
+        || configuration.contains("Test")
+}
+
+/// Returns true if the script adds dependencies whose use only the build knows.
+fn has_other_dependencies(code: &str) -> bool {
+    let lists = blocks(code, "dependencies");
+    let mut custom = GRADLE_CUSTOM.captures_iter(code).filter_map(|found| found.get(1));
+    let is_dependency = |name: regex::Match<'_>| {
+        is_inside(&lists, name.start())
+            && !is_for_development(name.as_str())
+            && !NOT_CONFIGURATIONS.contains(&name.as_str())
+    };
+
+    custom.any(is_dependency)
+        || KOTLIN_PLUGIN.find_iter(code).any(|line| !line.as_str().contains("false"))
+}
+
+/// Returns what a lock file must have: the runtime dependencies that the script names, except constraints.
+pub(crate) fn gradle_requirements(text: &str) -> Vec<Requirement> {
+    let mut code = code(text);
+    for block in blocks(&code, "constraints").into_iter().rev() {
+        code.replace_range(block, "{");
+    }
+
+    let names = gradle(&code).required.into_iter();
+    names.map(|name| Requirement { is_optional: true, ..Requirement::new(&name, "") }).collect()
 }
 
 /// Returns true for the script that builds a project's own plugins. Like those of `classpath`, its dependencies run
@@ -94,23 +154,27 @@ pub(super) fn builds_plugins(path: &str) -> bool {
 
 pub(super) fn gradle(text: &str) -> Declaration {
     let code = code(text);
+    let code = GRADLE_CALL.replace_all(&code, ";${1}${2}(");
     let variables = variables(&code);
     let mut declaration = Declaration::default();
-    let for_subprojects = subproject_blocks(&code);
+
+    // The lock files of the subprojects list these dependencies, and Gradle writes none for the root.
+    let for_subprojects = blocks(&code, "subprojects");
 
     for found in GRADLE_DEPENDENCY.captures_iter(&code) {
         let (_, [configuration, argument]) = found.extract();
+        let is_development = is_for_development(configuration);
+        let project = GRADLE_PROJECT.captures(argument).filter(|_| !is_development);
+        declaration.shipped_directories.extend(project.map(|found| crate::text::cut(&found[1])));
+
         let local = ["project", "files", "fileTree", "gradleApi", "localGroovy", "sourceSets"];
         if local.iter().any(|word| argument.starts_with(word)) {
             continue;
         }
-        let is_development = configuration == "classpath"
-            || configuration.starts_with("test")
-            || configuration.contains("Test");
         let start = found.get(1).map_or(0, |it| it.start());
         let usage = if is_development {
             Usage::Development
-        } else if for_subprojects.iter().any(|block| block.contains(&start)) {
+        } else if is_inside(&for_subprojects, start) {
             Usage::Conditional
         } else {
             Usage::Required
@@ -136,6 +200,8 @@ pub(super) fn gradle(text: &str) -> Declaration {
             }
         }
     }
+
+    declaration.has_conditional |= !declaration.is_partial && has_other_dependencies(&code);
     declaration
 }
 

@@ -5,7 +5,7 @@
 //! Gemfile or gemspec, and this module handles the rest. `requirement` has the types that are compared with a
 //! lock file.
 
-mod jvm;
+pub(crate) mod jvm;
 pub(crate) mod python;
 pub mod requirement;
 mod ruby;
@@ -45,6 +45,8 @@ pub struct Declaration {
     pub is_workspace: bool,
     /// The directories of npm dependencies that are local, relative to the manifest.
     pub linked: Vec<String>,
+    /// The last names of the directories of local runtime dependencies. Such a project ships, whatever its name.
+    pub shipped_directories: Vec<String>,
 }
 
 /// When a dependency is needed.

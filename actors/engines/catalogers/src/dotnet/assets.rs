@@ -36,6 +36,17 @@ struct Document<'a> {
     targets: json::Rows<'a>,
     #[serde(borrow)]
     project: Option<Project<'a>>,
+    #[serde(default)]
+    logs: Vec<Log>,
+}
+
+/// A message of the restore. NuGet also writes the file after an error.
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Log {
+    level: String,
+    code: String,
+    library_id: String,
 }
 
 #[derive(Deserialize)]
@@ -83,6 +94,14 @@ fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
         }
     }
 
+    let is_unresolved = |log: &&Log| log.level == "Error" && log.code.starts_with("NU11");
+    if let Some(Log { code, library_id, .. }) = document.logs.iter().find(is_unresolved) {
+        let what = format_args!(
+            "the restore failed with {code} for {library_id:?}, so dependencies are missing"
+        );
+        lock.degraded("lock_file_missing", what);
+    }
+
     let has_runtime_reference = document.project.is_some_and(|it| add_roots(&mut lock, &it));
     let mut found = development::mark_by_roots(lock.finish());
     if has_runtime_reference {
@@ -90,7 +109,9 @@ fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
             found.packages[index as usize].development = false;
         }
     }
-    found
+
+    let replaced = document.logs.iter().filter(|log| log.code == "NU1603");
+    super::with_replaced(found, replaced.map(|log| log.library_id.as_str()))
 }
 
 /// Records the project's direct references. Returns true if one of them is needed at run time.

@@ -12,6 +12,7 @@ pub(super) mod nuget_lock;
 pub(super) mod props;
 
 use super::listing::{ListedPackage, Listing};
+use crate::CatalogResult;
 use kedge_artifact::package::{Package, PackageKind};
 use std::borrow::Cow;
 use std::collections::HashMap;
@@ -56,4 +57,15 @@ impl Edges<'_> {
             }
         }
     }
+}
+
+/// Records the packages for which NuGet took a later version, because the feed lacks the requested one.
+fn with_replaced<'a>(
+    mut found: CatalogResult,
+    names: impl Iterator<Item = &'a str>,
+) -> CatalogResult {
+    for name in names {
+        found.purpose.get_or_insert_default().resolution.overridden.push(crate::text::cut(name));
+    }
+    found
 }

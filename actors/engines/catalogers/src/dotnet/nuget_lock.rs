@@ -38,6 +38,9 @@ struct Document<'a> {
 struct Entry<'a> {
     #[serde(borrow, rename = "type")]
     kind: Option<json::Text<'a>>,
+    /// A range, such as `[1.0.0, )`.
+    #[serde(borrow)]
+    requested: Option<json::Text<'a>>,
     #[serde(borrow)]
     resolved: Option<json::Text<'a>>,
     #[serde(borrow)]
@@ -51,16 +54,18 @@ fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
         Err(what) => return listing::malformed(file.path, "nuget_lock_malformed", what),
     };
     let mut lock = Listing::of(file.path);
+    let mut replaced = Vec::new();
     for (framework, rows) in document.dependencies.0 {
         match json::member::<json::Rows<'_>>(rows) {
-            Some(rows) => read_framework(&mut lock, rows),
+            Some(rows) => read_framework(&mut lock, rows, &mut replaced),
             None => lock.degraded("nuget_lock_entry_malformed", format_args!("{framework:?}")),
         }
     }
-    lock.finish()
+    super::with_replaced(lock.finish(), replaced.iter().map(String::as_str))
 }
 
-fn read_framework(lock: &mut Listing, rows: json::Rows<'_>) {
+/// Adds the direct dependencies that do not have their requested version to `replaced`.
+fn read_framework(lock: &mut Listing, rows: json::Rows<'_>, replaced: &mut Vec<String>) {
     let mut edges = Edges::default();
     for (name, raw) in rows.0 {
         let Some(entry) = json::member::<Entry<'_>>(raw) else {
@@ -88,6 +93,12 @@ fn read_framework(lock: &mut Listing, rows: json::Rows<'_>) {
             continue;
         };
         let Some(index) = lock.add(package) else { continue };
+        if kind == "direct"
+            && entry.requested.is_some_and(|it| !it.0.starts_with(&format!("[{}", version.0)))
+        {
+            replaced.push(name.to_string());
+        }
+
         edges.put(&name, index);
         edges.roots.extend((kind == "direct").then_some(name));
         edges

@@ -73,6 +73,7 @@ struct Item {
     /// The version as written. `None` if it is missing or conditional.
     version: Option<String>,
     usage: Use,
+    is_conditional: bool,
 }
 
 struct Document<'a> {
@@ -138,9 +139,10 @@ fn read_item(item: &Element, group_applies: bool) -> Option<Item> {
     let version = metadata("VersionOverride").or_else(|| metadata("Version"));
     // A conditional reference is kept, because some build uses it. A conditional central version is
     // ignored, because a central version must be unambiguous.
-    let applies = usage != Use::Version || group_applies && always(item);
+    let is_conditional = !group_applies || !always(item);
+    let applies = usage != Use::Version || !is_conditional;
     let version = version.filter(|_| applies).map(str::to_owned);
-    Some(Item { name: name.trim().to_owned(), version, usage })
+    Some(Item { name: name.trim().to_owned(), version, usage, is_conditional })
 }
 
 fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
@@ -252,8 +254,9 @@ impl<'a> Tree<'a> {
                 continue;
             };
             if item.usage == Use::Reference && !development {
-                // NuGet's version is a minimum.
-                let range = format!(">={}", package.version);
+                // NuGet takes the lowest allowed version, but a condition may select another reference.
+                let operator = if item.is_conditional { ">=" } else { "=" };
+                let range = format!("{operator}{}", package.version);
                 declaration.require(Requirement::new(&package.name, &range), Usage::Conditional);
             }
             if let Some(index) = lock.add(Package { development, ..package }) {

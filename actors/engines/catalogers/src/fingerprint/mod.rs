@@ -6,6 +6,7 @@
 //! consist of several files, and `java::pom` covers Maven.
 
 pub(crate) mod msbuild;
+pub(crate) mod python;
 pub(crate) mod scripts;
 
 use crate::CatalogerInput;
@@ -29,6 +30,8 @@ const NPM: Keys = (
         "optionalDependencies",
         "peerDependencies",
         "peerDependenciesMeta",
+        "bundleDependencies",
+        "bundledDependencies",
         "overrides",
         "resolutions",
         "pnpm",
@@ -89,6 +92,26 @@ const PYPROJECT: Keys = (
     ],
     &["tool.poetry.dev-dependencies", "tool.pdm.dev-dependencies"],
 );
+
+/// Files that configure the resolver, after the manifest that they apply to.
+pub const SETTINGS_FILES: [(&str, &str); 4] = [
+    ("package.json", "pnpm-workspace.yaml"),
+    ("package.json", ".npmrc"),
+    ("package.json", ".pnpmfile.cjs"),
+    ("pyproject.toml", "uv.toml"),
+];
+
+/// Parts of the keys in `.npmrc` that select versions. Jobs add registries and credentials to that file.
+const NPMRC_KEYS: [&str; 8] = [
+    "before",
+    "release-age",
+    "peer",
+    "omit",
+    "include",
+    "resolution-mode",
+    "install-strategy",
+    "prefer-dedupe",
+];
 
 /// A statement that sets the version of a Python, Ruby, Elixir, Dart or Haskell package to a literal.
 static OWN_VERSION: LazyLock<Regex> = LazyLock::new(|| {
@@ -167,11 +190,28 @@ pub(crate) fn of_manifest(file: CatalogerInput<'_>) -> Option<Box<Fingerprint>> 
 
     match file_name(file.path) {
         "package.json" => of_keys(&from_json()?, NPM),
+        ".npmrc" => of_npmrc(&text),
         "composer.json" => of_keys(&from_json()?, COMPOSER),
         "Cargo.toml" => of_keys(&from_toml()?, CARGO),
         "pyproject.toml" => of_keys(&from_toml()?, PYPROJECT),
         _ => of_text(file),
     }
+}
+
+pub(crate) fn is_settings_file(name: &str) -> bool {
+    SETTINGS_FILES.iter().any(|(_, settings)| *settings == name)
+}
+
+fn of_npmrc(text: &str) -> Option<Box<Fingerprint>> {
+    let selects_versions = |line: &&str| {
+        let key = line.split('=').next().unwrap_or_default();
+        !key.starts_with(['#', ';', '/', '@']) && NPMRC_KEYS.iter().any(|part| key.contains(part))
+    };
+    let runtime: Vec<String> =
+        text.lines().map(str::trim).filter(selects_versions).map(str::to_owned).collect();
+
+    let inputs = (!runtime.is_empty()).then_some(Inputs { runtime, development: Vec::new() })?;
+    inputs.sorted().finish()
 }
 
 /// For `setup.py` and `setup.cfg`, which have much that is unrelated to dependencies.
@@ -199,7 +239,7 @@ fn of_keys(document: &Value, (runtime, development): Keys) -> Option<Box<Fingerp
 fn of_text(file: CatalogerInput<'_>) -> Option<Box<Fingerprint>> {
     let name = file_name(file.path);
     let marker = match name.rsplit('.').next().unwrap_or_default() {
-        "swift" | "json" | "jsonc" | "dependencies" => "//",
+        "cjs" | "swift" | "json" | "jsonc" | "dependencies" => "//",
         "cabal" => "--",
         "config" => "%",
         "clj" | "edn" => ";",

@@ -173,7 +173,9 @@ impl Build {
 
             if matches!(key, "version" | "VERSION_NAME") {
                 self.own_versions.push(line.to_owned());
-            } else if !HARMLESS_PROPERTIES.iter().any(|prefix| key.starts_with(prefix)) {
+            } else if line.contains("org.gradle.project.")
+                || !HARMLESS_PROPERTIES.iter().any(|prefix| key.starts_with(prefix))
+            {
                 self.inputs.add(line, false);
             }
         }

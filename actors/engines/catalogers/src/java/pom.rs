@@ -15,6 +15,7 @@ mod file;
 mod fingerprint;
 mod graph;
 mod model;
+mod profiles;
 pub mod settings;
 #[cfg(test)]
 mod tests;
@@ -22,17 +23,18 @@ mod tests;
 use self::file::Pom;
 use self::graph::Graph;
 use self::model::{Lineage, Resolver};
+use self::profiles::Invocation;
 use super::listed;
 use super::metadata::Coordinates;
 use crate::declaration::Declaration;
-use crate::listing::{self, Listing, limits::TEXT_BYTES_MAX, xml};
-use crate::places::file_name;
+use crate::listing::{self, Listing, json, limits::TEXT_BYTES_MAX, xml};
+use crate::places::{file_name, joined};
 use crate::text;
 use crate::{CatalogResult, Cataloger, CatalogerInput, Reads, Want};
 use kedge_artifact::java::managed_versions;
 use kedge_artifact::package::{Package, PackageKind};
 use kedge_artifact::problem::Problem;
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::rc::Rc;
 
 pub const CATALOGER: Cataloger = Cataloger {
@@ -44,6 +46,12 @@ pub const CATALOGER: Cataloger = Cataloger {
     wants,
     catalog,
 };
+
+/// Code of the remark that names a missing POM.
+pub const POM_NOT_FOUND: &str = "maven_pom_not_found";
+
+/// The options with which Maven starts in a directory and below it.
+const OPTIONS_FILE: &str = ".mvn/maven.config";
 
 /// Read access to a local Maven repository. Paths are relative to its root.
 pub trait LocalRepository {
@@ -96,13 +104,72 @@ fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
     catalog_all(&[file], None).pop().unwrap_or_default()
 }
 
+pub(crate) fn includes(file: CatalogerInput<'_>) -> Vec<String> {
+    joined(file.path, OPTIONS_FILE).into_iter().collect()
+}
+
 /// Reads all project files of a tree, which inherit from and depend on each other.
 pub fn catalog_all(
     files: &[CatalogerInput<'_>],
     repository: Option<&dyn LocalRepository>,
 ) -> Vec<CatalogResult> {
-    let poms: Vec<_> =
-        files.iter().map(|file| (file.path, Pom::parse(file.bytes).map(Rc::new))).collect();
+    let mut found = catalog_build(files, repository, false);
+
+    if files.iter().any(|file| profiles::depends_on_machine(file.bytes)) {
+        for (result, other) in found.iter_mut().zip(catalog_build(files, repository, true)) {
+            add_other_build(result, other, repository.is_some());
+        }
+    }
+    found
+}
+
+/// Adds the packages that the project ships on some machines. Their missing POMs are only a remark if there is a
+/// repository, because Maven on this machine may never download them.
+fn add_other_build(found: &mut CatalogResult, other: CatalogResult, has_repository: bool) {
+    let both = found.fingerprint.take().zip(other.fingerprint);
+    found.fingerprint = both.map(|(own, other)| Box::new(own.joined(*other)));
+
+    let is_partial = |declaration: &Option<Box<Declaration>>| {
+        declaration.as_ref().is_some_and(|it| it.is_partial)
+    };
+    if is_partial(&other.declaration) && !is_partial(&found.declaration) {
+        found.problems.extend(other.problems.into_iter().filter(|it| it.code == POM_NOT_FOUND));
+        if !has_repository {
+            found.declaration = other.declaration;
+        }
+    }
+
+    let indexes: HashMap<String, usize> =
+        found.packages.iter().map(|it| it.purl.clone()).zip(0..).collect();
+    for package in other.packages.into_iter().filter(|package| !package.development) {
+        match indexes.get(&package.purl) {
+            Some(index) => found.packages[*index].development = false,
+            None => found.packages.push(package),
+        }
+    }
+}
+
+fn catalog_build(
+    files: &[CatalogerInput<'_>],
+    repository: Option<&dyn LocalRepository>,
+    has_any_machine: bool,
+) -> Vec<CatalogResult> {
+    let invocation = |file: &CatalogerInput<'_>| Invocation::of_options(&json::text(file.bytes));
+    let options = files
+        .iter()
+        .filter_map(|file| Some((file.path.strip_suffix(OPTIONS_FILE)?, invocation(file))));
+    let options: Vec<(&str, Invocation)> = options.collect();
+
+    let parse = |file: &CatalogerInput<'_>| {
+        let nearest = options
+            .iter()
+            .filter(|(at, _)| file.path.starts_with(at))
+            .max_by_key(|(at, _)| at.len());
+        let mut invocation = nearest.map(|(_, it)| it.clone()).unwrap_or_default();
+        invocation.has_any_machine = has_any_machine;
+        Pom::parse_for(file.bytes, &invocation).map(Rc::new)
+    };
+    let poms: Vec<_> = files.iter().map(|file| (file.path, parse(file))).collect();
     let readable: Vec<_> =
         poms.iter().filter_map(|(path, pom)| Some((*path, pom.clone().ok()?))).collect();
     let mut resolver = Resolver::new(&readable, repository);
@@ -115,6 +182,7 @@ pub fn catalog_all(
             fingerprint: fingerprint::of(path, Rc::clone(&pom), &mut tree_resolver),
             ..project(path, pom, &mut resolver, &mut managed)
         },
+        Err(_) if path.ends_with(OPTIONS_FILE) => CatalogResult::default(),
         Err(what) => listing::malformed(path, "maven_pom_malformed", what),
     });
     found.collect()
@@ -207,7 +275,7 @@ fn project(
             "the POM of {:?} or of its parent is missing or unreadable in the local Maven repository",
             text::cut(&name)
         );
-        found.problems.push(Problem::info("maven_pom_not_found", format!("/{path}"), what));
+        found.problems.push(Problem::info(POM_NOT_FOUND, format!("/{path}"), what));
     }
     found.problems.extend(managed_remarks(path, &graph, managed));
     found.declaration = declaration.into_field();

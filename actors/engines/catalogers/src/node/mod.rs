@@ -217,6 +217,11 @@ fn declaration(manifest: &Manifest<'_>) -> Declaration {
             if names::is_local_directory(&range) || range.starts_with(['.', '/']) {
                 let directory = range.split_once(':').map_or(&*range, |(_, path)| path);
                 declaration.linked.push(text::cut(directory));
+
+                let last_name = directory.trim_end_matches('/').rsplit('/').next();
+                declaration
+                    .shipped_directories
+                    .extend(last_name.filter(|_| usage != Usage::Development).map(text::cut));
             } else {
                 // npm locks a package for development if both lists have it.
                 let is_for_development = development.contains(&name);
@@ -279,7 +284,7 @@ fn add_overrides(list: &Value, keys: &mut Vec<String>, overrides: &mut Vec<Overr
 }
 
 fn without_secret(url: String) -> String {
-    if crate::has_secret_url(url.as_bytes()) { without_user(&url) } else { url }
+    if crate::has_credentials(url.as_bytes()) { without_user(&url) } else { url }
 }
 
 /// Returns the package that an override selects: `b` in `a/**/b`, `a>b@1` or `b@npm:^1`.

@@ -28,6 +28,21 @@ fn wants(path: &str, _mode: u32, _size: u64) -> Want {
     }
 }
 
+/// The files that a script includes are only part of its fingerprint.
+pub(crate) fn catalog_all(files: &[CatalogerInput<'_>]) -> Vec<CatalogResult> {
+    let read = |file: &CatalogerInput<'_>| {
+        if wants(file.path, 0, 0) == Want::No {
+            return CatalogResult::default();
+        }
+        crate::fingerprint::python::with_includes(
+            CATALOGER.read(file.path, file.bytes),
+            *file,
+            files,
+        )
+    };
+    files.iter().map(read).collect()
+}
+
 fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
     let content = json::text(file.bytes);
     let mut declaration = Declaration::default();

@@ -1,5 +1,6 @@
 //! One POM as written, with its active profiles merged in and no property substituted.
 
+use super::profiles::Invocation;
 use crate::listing::xml::{self, Element};
 use std::collections::HashMap;
 
@@ -100,6 +101,10 @@ pub(super) struct Pom {
 
 impl Pom {
     pub(super) fn parse(bytes: &[u8]) -> Result<Self, String> {
+        Self::parse_for(bytes, &Invocation::default())
+    }
+
+    pub(super) fn parse_for(bytes: &[u8], invocation: &Invocation) -> Result<Self, String> {
         let root = xml::lenient_document(bytes)?;
         if root.name != "project" {
             return Err("root element is not 'project'".to_owned());
@@ -118,7 +123,8 @@ impl Pom {
         }
         let parent_path = root.child("parent").and_then(|parent| parent.child("relativePath"));
         let relocation = root.child("distributionManagement").and_then(|it| it.child("relocation"));
-        let parts: Vec<&Element> = std::iter::once(&root).chain(active_profiles(&root)).collect();
+        let parts: Vec<&Element> =
+            std::iter::once(&root).chain(invocation.active_profiles(&root)).collect();
         let all = |name: &'static str| parts.iter().flat_map(move |part| part.all(name));
         let properties = all("properties").flat_map(|list| &list.children);
         let managed = all("dependencyManagement").flat_map(|it| it.all("dependencies"));
@@ -128,7 +134,10 @@ impl Pom {
             parent_path: parent_path.map_or("../pom.xml", |it| it.text.as_str()).to_owned(),
             relocation: relocation.map(ArtifactId::of),
             licenses: licenses(&root),
-            properties: properties.map(|it| (it.name.clone(), it.text.clone())).collect(),
+            properties: properties
+                .map(|it| (it.name.clone(), it.text.clone()))
+                .chain(invocation.properties.clone())
+                .collect(),
             managed: dependencies(managed),
             dependencies: dependencies(all("dependencies")),
         })
@@ -164,36 +173,4 @@ fn dependencies<'a>(lists: impl Iterator<Item = &'a Element>) -> Vec<Dependency>
 fn has_entity(container: &Element) -> bool {
     let mut inner = container.children.iter().filter(|it| CONTAINERS.contains(&it.name.as_str()));
     container.text.contains('&') || inner.any(has_entity)
-}
-
-/// Returns the profiles that are active in a build on a current JDK without `-P` or `-D` (Maven,
-/// "Introduction to Build Profiles"). Profiles that depend on the operating system or on files are
-/// omitted.
-fn active_profiles(root: &Element) -> Vec<&Element> {
-    let profiles = root.all("profiles").flat_map(|list| list.all("profile"));
-    let profiles: Vec<(&Element, &Element)> =
-        profiles.filter_map(|profile| Some((profile, profile.child("activation")?))).collect();
-    let activated: Vec<_> = profiles.iter().filter(|(_, it)| is_activated(it)).collect();
-    // The default profiles are disabled if another profile is active. A profile that a JDK
-    // condition activates does not disable them, because the JDK version is only an assumption.
-    let has_defaults = activated.iter().all(|(_, it)| it.child("jdk").is_some());
-    let defaults = profiles.iter().filter(|(_, activation)| {
-        let flag = activation.text_of("activeByDefault");
-        has_defaults && flag.is_some_and(|text| text.eq_ignore_ascii_case("true"))
-    });
-    defaults.chain(activated).map(|(profile, _)| *profile).collect()
-}
-
-fn is_activated(activation: &Element) -> bool {
-    let mut conditions =
-        activation.children.iter().filter(|it| it.name != "activeByDefault").peekable();
-    conditions.peek().is_some()
-        && conditions.all(|condition| match condition.name.as_str() {
-            "jdk" => condition.text.replace(' ', "").trim_end_matches([')', ']']).ends_with(','),
-            "property" => {
-                let tested = condition.text_of("value").or_else(|| condition.text_of("name"));
-                tested.is_some_and(|text| text.starts_with('!'))
-            }
-            _ => false,
-        })
 }
