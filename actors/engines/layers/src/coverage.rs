@@ -265,6 +265,9 @@ impl<'a> Squash<'a> {
                     cover
                         .read_locks
                         .extend(item.is_read.then_some(((kind, item.root()), split(&item.path).1)));
+                    if item.path.ends_with("package-lock.json") {
+                        cover.locks.add_lock_of_npm(item.root());
+                    }
                     if item.path.ends_with("verification-metadata.xml") {
                         cover.locks.add_lock_of_tree(kind, item.root());
                     }

@@ -29,6 +29,8 @@ pub(crate) struct Locks {
     overridden: HashSet<(PackageKind, String, String)>,
     /// The dependencies that workspaces define for their members, by kind, directory and name.
     inheritable: HashMap<(PackageKind, String, String), Requirement>,
+    /// The directories with a lock file of npm itself. Other tools ignore its overrides.
+    locked_by_npm: HashSet<String>,
     /// The roots of Cargo workspaces.
     workspaces: HashSet<String>,
     /// The directories that npm projects have as dependencies.
@@ -182,6 +184,10 @@ impl Locks {
         self.overridden.extend(names.iter().map(|name| (kind, root.to_owned(), normalized(name))));
     }
 
+    pub(crate) fn add_lock_of_npm(&mut self, root: &str) {
+        self.locked_by_npm.insert(root.to_owned());
+    }
+
     pub(crate) fn add_lock_of_tree(&mut self, kind: PackageKind, root: &str) {
         self.locked_trees.insert((kind, root.to_owned()));
     }
@@ -307,12 +313,27 @@ impl Locks {
             return Some(name);
         }
 
+        if let Some(forced) = declaration.forced.iter().find(|it| self.ignores(project.root, it)) {
+            return Some(&forced.name);
+        }
+
         let directory = self.lock_directory(project, declaration)?;
         let is_whole =
             directory == project.root || self.is_in_workspace(kind, directory, declaration);
 
         let mut compared = declaration.requirements.iter().filter(|it| is_whole || !it.is_optional);
         compared.find_map(|requirement| self.unmet(project, directory, requirement))
+    }
+
+    /// Returns true if npm's lock file has a runtime package, but in no version that its override allows.
+    fn ignores(&self, root: &str, forced: &Requirement) -> bool {
+        let listed =
+            self.packages.get(&(PackageKind::Npm, root.to_owned(), normalized(&forced.name)));
+        let locked = || listed.into_iter().flatten().filter(|it| it.listing == Listing::LockFile);
+
+        self.locked_by_npm.contains(root)
+            && locked().any(|it| !it.is_development)
+            && locked().all(|it| !forced.allows(PackageKind::Npm, &it.version))
     }
 
     /// Returns the directory of the project's own lock file or requirements file, or of the lock file
@@ -375,8 +396,9 @@ impl Locks {
             kind != PackageKind::Python || resolutions.iter().any(|it| it.is_universal);
 
         let key = (kind, directory.to_owned(), normalized(&requirement.name));
+        let is_overridden = self.overridden.contains(&key);
         let is_exempt = requirement.is_optional && !is_universal
-            || self.overridden.contains(&key)
+            || is_overridden && kind != PackageKind::Nuget
             || self.projects.contains(&(kind, key.2.clone()));
         if is_exempt {
             return None;
@@ -390,8 +412,12 @@ impl Locks {
         // `first_missing` or `provides` checks the usage.
         let is_for_runtime = kind == PackageKind::Npm && !self.is_linked(project);
         let is_usable = |it: &Listed| !is_for_runtime || !it.is_development;
+
+        // NuGet takes a later version if its feed lacks the requested one.
+        let minimum = is_overridden.then(|| requirement.as_minimum());
+        let wanted = minimum.as_ref().unwrap_or(requirement);
         let is_met = match locked.peek() {
-            Some(_) => locked.any(|it| is_usable(it) && requirement.allows(kind, &it.version)),
+            Some(_) => locked.any(|it| is_usable(it) && wanted.allows(kind, &it.version)),
             // The names of ordinary dependencies are compared with installed packages too.
             None => self.names.contains(&key) || !requirement.is_optional && !is_inherited,
         };

@@ -36,7 +36,7 @@ static REQUIREMENT: LazyLock<Regex> = LazyLock::new(|| {
 
 /// `gem "name", "~> 1.0", ">= 1.0.1"`, or the same in a gemspec.
 static GEM: LazyLock<Regex> = LazyLock::new(|| {
-    let pattern = r#"(?m)^(?<start>\s*(?:gem|\w+\.add\w*_dependency)[ (]+(?<quote>["'])(?<name>[\w.-]+)["'],\s*)(?<ranges>["'][<>=~! ]*\d[^"']*["'](?:, *["'][<>=~! ]*\d[^"']*["'])*)"#;
+    let pattern = r#"(?m)^(?<start>\s*(?:gem|\w+\.add\w*_dependency)[ (]+(?<quote>["'])(?<name>[\w.-]+)["'],\s*)(?<ranges>["'][<>=~! ]*\d[^"']*["'](?:,\s*["'][<>=~! ]*\d[^"']*["'])*)"#;
     Regex::new(pattern).expect("the pattern is valid")
 });
 

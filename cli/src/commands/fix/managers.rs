@@ -78,7 +78,7 @@ impl Manager {
         reach: Reach,
         files: &mut Files,
     ) -> Result<(), ToolError> {
-        let Upgrade { name, from, to, .. } = upgrade;
+        let Upgrade { name, to, .. } = upgrade;
         let own = upgrade.locked();
         let others = if reach == Reach::Package { &[][..] } else { &upgrade.ancestors };
         let all = || others.iter().chain([&own]);
@@ -113,31 +113,7 @@ impl Manager {
             Self::Poetry => {
                 Tool::new("poetry", &["update", "--lock", "--no-interaction"]).with(names())
             }
-            Self::Cargo => {
-                self.lock(upgrade, files).await?;
-                let is_locked = |files: &Files, it: &Locked| {
-                    let entry = format!("name = \"{}\"\nversion = \"{}\"", it.name, it.version);
-                    files
-                        .read(&upgrade.project)
-                        .is_some_and(|text| text.replace('\r', "").contains(&entry))
-                };
-
-                let specs = others
-                    .iter()
-                    .filter(|it| is_locked(files, it))
-                    .map(|it| format!("--package={}@{}", it.name, it.version));
-                let specs: Vec<String> = specs.collect();
-                if !specs.is_empty() {
-                    run(Tool::new("cargo", &["update"]).with(specs), upgrade, files).await?;
-                }
-                if !is_locked(files, &own) {
-                    return Ok(());
-                }
-                Tool::new(
-                    "cargo",
-                    &["update", &format!("--package={name}@{from}"), "--precise", to],
-                )
-            }
+            Self::Cargo => return update_crates(upgrade, others, files).await,
             Self::Composer => {
                 let option = if reach == Reach::Package {
                     "--with-dependencies"
@@ -230,6 +206,28 @@ impl Manager {
         }
         Ok(is_added)
     }
+}
+
+/// Updates `others`, and then selects the package's target. Cargo refuses a version that is no longer locked.
+async fn update_crates(
+    upgrade: &Upgrade,
+    others: &[Locked],
+    files: &mut Files,
+) -> Result<(), ToolError> {
+    let option = |files: &Files, Locked { name, version }: &Locked| {
+        let text = files.read(&upgrade.project)?.replace('\r', "");
+        let is_locked = text.contains(&format!("name = \"{name}\"\nversion = \"{version}\""));
+        is_locked.then(|| format!("--package={name}@{version}"))
+    };
+    Manager::Cargo.lock(upgrade, files).await?;
+
+    let options: Vec<String> = others.iter().filter_map(|it| option(files, it)).collect();
+    if !options.is_empty() {
+        run(Tool::new("cargo", &["update"]).with(options), upgrade, files).await?;
+    }
+
+    let Some(own) = option(files, &upgrade.locked()) else { return Ok(()) };
+    run(Tool::new("cargo", &["update", &own, "--precise", &upgrade.to]), upgrade, files).await
 }
 
 /// pnpm 11 no longer reads its settings from `package.json`.

@@ -101,14 +101,21 @@ impl<'a> Identities<'a> {
     }
 }
 
-/// Returns a message without the flags that release 0.25 added to its remedy, as older reports have it.
+/// Returns a message with the remedy that it has in the reports of releases before 0.25.
 fn as_released(message: &str) -> String {
     let additions = [
         "add --fetch-poms or --run-build-tools, or ",
         "add --run-build-tools, or ",
         "add --run-build-tools, ",
     ];
-    additions.iter().fold(message.to_owned(), |text, addition| text.replace(addition, ""))
+    let message =
+        additions.iter().fold(message.to_owned(), |text, addition| text.replace(addition, ""));
+
+    let commands =
+        ["`yarn install`", "`pnpm install --lockfile-only`", "`bun install --lockfile-only`"];
+    commands
+        .iter()
+        .fold(message, |text, command| text.replace(command, "`npm install --package-lock-only`"))
 }
 
 fn is_of_build(path: &str, endings: &[&str]) -> bool {

@@ -133,14 +133,16 @@ fn has_other_dependencies(code: &str) -> bool {
         || KOTLIN_PLUGIN.find_iter(code).any(|line| !line.as_str().contains("false"))
 }
 
-/// Returns what a lock file must have: the runtime dependencies that the script names, except constraints.
+/// Returns what a lock file must have: the runtime dependencies that the script names. Constraints and
+/// `compileOnly` dependencies may be missing there.
 pub(crate) fn gradle_requirements(text: &str) -> Vec<Requirement> {
     let mut code = code(text);
     for block in blocks(&code, "constraints").into_iter().rev() {
         code.replace_range(block, "{");
     }
 
-    let names = gradle(&code).required.into_iter();
+    let lines: Vec<&str> = code.lines().filter(|line| !line.contains("ompileOnly")).collect();
+    let names = gradle(&lines.join("\n")).required.into_iter();
     names.map(|name| Requirement { is_optional: true, ..Requirement::new(&name, "") }).collect()
 }
 

@@ -41,6 +41,8 @@ pub struct Declaration {
     pub inheritable: Vec<(String, Requirement)>,
     /// Packages whose version the project forces.
     pub overridden: Vec<String>,
+    /// The overrides of npm that apply to every copy of a package.
+    pub forced: Vec<Requirement>,
     /// True for the root of a Cargo workspace.
     pub is_workspace: bool,
     /// The directories of npm dependencies that are local, relative to the manifest.

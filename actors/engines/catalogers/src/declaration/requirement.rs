@@ -27,6 +27,12 @@ impl Requirement {
         Self { name, range, ..Self::default() }
     }
 
+    /// Turns an exact version into the lowest allowed one.
+    #[must_use]
+    pub fn as_minimum(&self) -> Self {
+        Self { range: format!(">={}", self.range.trim_start_matches(['>', '='])), ..self.clone() }
+    }
+
     /// Returns false only if the version is certainly outside the range. Branches, tags and
     /// addresses cannot be compared.
     #[must_use]

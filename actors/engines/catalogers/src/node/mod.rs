@@ -243,6 +243,10 @@ fn declaration(manifest: &Manifest<'_>) -> Declaration {
         let selectors = list.as_object().into_iter().flatten();
         declaration.overridden.extend(selectors.map(|(selector, _)| overridden_name(selector)));
     }
+
+    let overrides = json::strings(manifest.0.get("overrides").copied());
+    declaration.forced =
+        overrides.iter().map(|(name, range)| Requirement::new(name, range)).collect();
     declaration
 }
 

@@ -317,9 +317,13 @@ fn gradle_is_covered_by_lock_files_or_verification_metadata() {
     let catalog = ("gradle/libs.versions.toml", "[libraries]\nunused = 'a:unused:1.0'");
     let (app, web) = (("app/build.gradle", GRADLE), ("web/build.gradle", GRADLE));
     let lock = ("app/gradle.lockfile", "org.yaml:snakeyaml:2.0=runtimeClasspath");
-    let locked = project(&[catalog, app, lock]);
+    let locking = ("build.gradle", "subprojects { dependencyLocking { lockAllConfigurations() } }");
+    let locked = project(&[catalog, locking, app, lock]);
     assert_eq!((packages(&locked).as_str(), gaps(&locked).len()), ("org.yaml:snakeyaml 2.0", 0));
-    assert_eq!(gaps(&project(&[catalog, app, lock, web])), ["lock_file_missing /web/build.gradle"]);
+    assert_eq!(
+        gaps(&project(&[catalog, locking, app, lock, web])),
+        ["lock_file_missing /web/build.gradle"]
+    );
     let metadata = r#"<verification-metadata><components>
         <component group="org.yaml" name="snakeyaml" version="2.0"><artifact name="snakeyaml-2.0.jar"/></component>
         <component group="org.junit" name="junit-bom" version="5.9.0"><artifact name="junit-bom-5.9.0.pom"/></component>

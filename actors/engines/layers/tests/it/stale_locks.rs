@@ -184,3 +184,15 @@ fn a_path_dependency_is_covered_without_its_optional_dependencies() {
     let manifest = "[package]\nname = 'a'\n[dependencies]\nlog = '0.4'\nhex = { version = '0.4', optional = true }";
     assert_stale_after(&[("Cargo.lock", lock)], ("a/Cargo.toml", manifest), &[("true", "false")]);
 }
+
+#[test]
+fn npm_is_compared_by_its_overrides() {
+    let lock = r#"{"lockfileVersion": 3, "packages": {"node_modules/a": {"version": "1.0.0"}, "node_modules/b": {"version": "1.2.8"}}}"#;
+    let manifest = r#"{"dependencies": {"a": "^1"}, "overrides": {"b": "^1.2.6", "c": "2.0.0", "a": {"b": "$b"}}}"#;
+
+    assert_stale_after(
+        &[("package-lock.json", lock)],
+        ("package.json", manifest),
+        &[("^1.2.6", "1.2.5")],
+    );
+}

@@ -111,7 +111,7 @@ fn yarn_pnpm_and_poetry_get_their_own_commands() {
         "npm pkg set 'resolutions[x]=1.0.1' && yarn install"
     );
     assert_eq!(command("/pnpm-lock.yaml", direct), "pnpm update --recursive x@1.0.1");
-    assert!(command("/pnpm-lock.yaml", indirect).contains("'pnpm.overrides[x@1.0.0]=1.0.1'"));
+    assert!(command("/pnpm-lock.yaml", indirect).contains("'pnpm.overrides[x@1]=^1.0.1'"));
 
     let locked = step("pypi", vec![at(PackageKind::Python, "x", "1.0.0", &["/poetry.lock"])], &[]);
     assert_eq!(locked.instructions[0].text, "poetry add --lock 'x>=1.0.1'");
