@@ -22,7 +22,7 @@ mod tests;
 
 use self::file::Pom;
 use self::graph::Graph;
-use self::model::{Lineage, Resolver};
+use self::model::{Lineage, Resolver, StoredPoms};
 use self::profiles::Invocation;
 use super::listed;
 use super::metadata::Coordinates;
@@ -113,10 +113,16 @@ pub fn catalog_all(
     files: &[CatalogerInput<'_>],
     repository: Option<&dyn LocalRepository>,
 ) -> Vec<CatalogResult> {
-    let mut found = catalog_build(files, repository, false);
+    let poms = parse_all(files, false);
+    let mut stored = StoredPoms::new();
+    let mut found = catalog_build(&poms, repository, &mut stored);
 
-    if files.iter().any(|file| profiles::depends_on_machine(file.bytes)) {
-        for (result, other) in found.iter_mut().zip(catalog_build(files, repository, true)) {
+    let may_differ = files.iter().any(|file| profiles::depends_on_machine(file.bytes));
+    if let Some(others) =
+        may_differ.then(|| parse_all(files, true)).filter(|others| *others != poms)
+    {
+        for (result, other) in found.iter_mut().zip(catalog_build(&others, repository, &mut stored))
+        {
             add_other_build(result, other, repository.is_some());
         }
     }
@@ -149,11 +155,10 @@ fn add_other_build(found: &mut CatalogResult, other: CatalogResult, has_reposito
     }
 }
 
-fn catalog_build(
-    files: &[CatalogerInput<'_>],
-    repository: Option<&dyn LocalRepository>,
-    has_any_machine: bool,
-) -> Vec<CatalogResult> {
+/// A file's path, and its content or the reason why it is no POM.
+type ParsedFile<'a> = (&'a str, Result<Rc<Pom>, String>);
+
+fn parse_all<'a>(files: &[CatalogerInput<'a>], has_any_machine: bool) -> Vec<ParsedFile<'a>> {
     let invocation = |file: &CatalogerInput<'_>| Invocation::of_options(&json::text(file.bytes));
     let options = files
         .iter()
@@ -169,15 +174,23 @@ fn catalog_build(
         invocation.has_any_machine = has_any_machine;
         Pom::parse_for(file.bytes, &invocation).map(Rc::new)
     };
-    let poms: Vec<_> = files.iter().map(|file| (file.path, parse(file))).collect();
+    files.iter().map(|file| (file.path, parse(file))).collect()
+}
+
+fn catalog_build(
+    poms: &[ParsedFile<'_>],
+    repository: Option<&dyn LocalRepository>,
+    stored: &mut StoredPoms,
+) -> Vec<CatalogResult> {
     let readable: Vec<_> =
         poms.iter().filter_map(|(path, pom)| Some((*path, pom.clone().ok()?))).collect();
     let mut resolver = Resolver::new(&readable, repository);
+    resolver.stored.extend(stored.drain());
     let mut managed = HashSet::new();
 
     // A fingerprint must not depend on what the repository has.
     let mut tree_resolver = Resolver::new(&readable, None);
-    let found = poms.into_iter().map(|(path, pom)| match pom {
+    let found = poms.iter().cloned().map(|(path, pom)| match pom {
         Ok(pom) => CatalogResult {
             fingerprint: fingerprint::of(path, Rc::clone(&pom), &mut tree_resolver),
             ..project(path, pom, &mut resolver, &mut managed)
@@ -185,7 +198,10 @@ fn catalog_build(
         Err(_) if path.ends_with(OPTIONS_FILE) => CatalogResult::default(),
         Err(what) => listing::malformed(path, "maven_pom_malformed", what),
     });
-    found.collect()
+    let found = found.collect();
+
+    *stored = resolver.stored;
+    found
 }
 
 /// Returns true for a project that the Maven Invoker builds to test a plugin.

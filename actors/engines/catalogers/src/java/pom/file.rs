@@ -40,7 +40,7 @@ impl std::fmt::Display for ArtifactId {
 }
 
 /// A `<dependency>` element. A field that is not given is empty.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Dependency {
     pub(super) group: String,
     pub(super) artifact: String,
@@ -84,7 +84,7 @@ impl Dependency {
     }
 }
 
-#[derive(Debug)]
+#[derive(Debug, PartialEq, Eq)]
 pub(super) struct Pom {
     /// Group and version are the parent's unless the project has its own.
     pub(super) id: ArtifactId,

@@ -142,12 +142,15 @@ pub(super) struct Library {
 /// A POM, with its path if it is in the scanned tree.
 type LocatedPom<'a> = (Option<&'a str>, Rc<Pom>);
 
+/// The POMs that were looked up in the repository.
+pub(super) type StoredPoms = HashMap<ArtifactId, Option<Rc<Pom>>>;
+
 /// Finds and evaluates the POMs for all projects of a tree.
 pub(super) struct Resolver<'a> {
     repository: Option<&'a dyn LocalRepository>,
     by_path: HashMap<&'a str, Rc<Pom>>,
     modules: HashMap<ArtifactId, LocatedPom<'a>>,
-    stored: HashMap<ArtifactId, Option<Rc<Pom>>>,
+    pub(super) stored: StoredPoms,
     boms: HashMap<ArtifactId, Option<Rc<Management>>>,
     libraries: HashMap<ArtifactId, Option<Rc<Library>>>,
     ranges: HashMap<ArtifactId, Option<String>>,
