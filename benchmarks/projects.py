@@ -47,6 +47,10 @@ class Repository:
     def check_out(self, commit: str) -> None:
         shell(f"git checkout -qf {commit} && git clean -qfdx", self.path)
 
+    def package(self) -> str:
+        """A project's own package gets no advisory, because a package manager does not list it."""
+        return str(self.settings.get("package", self.path.name))
+
     def flags(self, resolves: bool = True) -> list[str]:
         excluded = [f"--exclude={pattern}" for pattern in ["./.github", *self.settings.get("exclude", [])]]
         fetches = resolves and self.settings["tool"] == "maven"
@@ -87,9 +91,7 @@ def listed(repository: Repository) -> list[dict[str, Any]]:
     """Returns the packages that kedge lists, except the project itself."""
     done = kedgectl("sbom", "generate", "dir:.", "-o", "kedge-json", *repository.flags(), directory=repository.path)
     packages = json.loads(done.stdout)["packages"]
-    name = repository.settings.get("package", repository.path.name)
-    own = [it for it in packages if it["name"] == name and it["locations"][-1]["path"] in ("/package.json", "/pom.xml")]
-    return [it for it in packages if it["version"] and "repository_url" not in it["purl"] and it not in own]
+    return [it for it in packages if it["version"] and "repository_url" not in it["purl"] and it["name"] != repository.package()]
 
 
 def gate(repository: Repository, *flags: str) -> subprocess.CompletedProcess[str]:
@@ -112,7 +114,7 @@ def history(repository: Repository) -> tuple[dict[str, set[Package] | None], set
         if files not in by_files:
             known |= {(it["name"], it["version"]) for it in listed(repository)}
             try:
-                by_files[files] = {package for _, package in repository.tool.shipped(repository.path)}
+                by_files[files] = {it for _, it in repository.tool.shipped(repository.path) if it[0] != repository.package()}
             except subprocess.CalledProcessError as error:
                 print(f"{commit}: {(error.stdout + error.stderr)[-300:]}", file=sys.stderr)
                 by_files[files] = None

@@ -72,13 +72,15 @@ def npm_explain(directory: Path) -> Edges:
         for dependent in node["dependents"]:
             origin = dependent["from"]
             if dependent["type"] != "dev":
-                parent = (origin["name"], origin["version"]) if "node_modules" in origin["location"] else ROOT
+                parent = ROOT if origin.get("location") == str(directory) else (origin["name"], origin["version"])
                 edges.add((parent, (node["name"], node["version"])))
     return edges
 
 
 def pnpm(directory: Path) -> Edges:
-    projects = json.loads(shell("pnpm list --recursive --prod --depth Infinity --json --lockfile-only", directory))
+    """pnpm prints one array for each group of projects."""
+    text = shell("pnpm list --recursive --prod --depth Infinity --json --lockfile-only", directory)
+    projects = json.loads(re.sub(r"^\]\s*\[$", ",", text, flags=re.MULTILINE))
     return {edge for project in projects for edge in of_nested(ROOT, project)}
 
 
