@@ -349,6 +349,11 @@ impl Cache {
         if indexed.len() > few { self.numbered(indexed.iter()) } else { Vec::new() }
     }
 
+    /// Returns all pending images that are indexed. During a rebuild, even a few are not matched individually.
+    pub(super) fn all_from_index(&self, index: &Index) -> Vec<(u32, Arc<Asset>)> {
+        self.numbered(self.indexed(index, &self.index_candidates(&self.table.all())).iter())
+    }
+
     /// Returns the pending images in `scope` whose findings the index may provide.
     fn index_candidates(&self, scope: &Numbers) -> Numbers {
         let unclaimed = self.pending(scope) - self.batches.assets();

@@ -207,6 +207,7 @@ impl DateReader {
         }
 
         let is_first = self.revision == 0;
+        let mut last_changed = None;
         loop {
             let read = |view: &dyn kedge_storage::kv::View| {
                 first_seen::changed_since(view, account, self.revision, REPOSITORIES_AT_A_TIME)
@@ -219,6 +220,7 @@ impl DateReader {
                 if assets.is_empty() && is_first {
                     self.empty_repositories.push(repository);
                 }
+                last_changed = assets.iter().find(|it| table.dated.contains(*it)).or(last_changed);
                 self.outdated |= assets;
             }
         }
@@ -226,6 +228,10 @@ impl DateReader {
         self.outdated &= &table.dated;
         if self.outdated.len() <= REPOSITORIES_PER_TURN as u64 {
             table.dated -= std::mem::take(&mut self.outdated);
+        } else if let Some(number) = last_changed {
+            // One repository shows that a widespread finding has a history, in case it leaves and returns.
+            self.outdated.remove(number);
+            table.dated.remove(number);
         }
         date_new(table, shared, account)
     }

@@ -71,7 +71,11 @@ impl Estate {
 
         let indexer = Arc::clone(&self.indexer);
         let select = move || {
-            let images = cache.next_from_index(&indexer.index, &cache.table.all());
+            let images = if is_rebuilding {
+                cache.all_from_index(&indexer.index)
+            } else {
+                cache.next_from_index(&indexer.index, &cache.table.all())
+            };
             Ok((cache, images))
         };
         let (cache, images) = off_thread(select).await?;
