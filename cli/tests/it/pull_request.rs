@@ -358,6 +358,10 @@ fn a_maven_profile_counts_if_a_current_linux_machine_or_the_project_activates_it
         );
     }
 
+    let with_repository = [("pom.xml", pom), ("../.m2/repository/empty", "")];
+    let unresolved = profile("<jdk>17</jdk>").replace("bad", "other");
+    assert_eq!(code_of_change(&with_repository, "pom.xml", ["<!-- -->", &unresolved]), 1);
+
     let pom = pom.replace("<!-- -->", &profile("<property><name>legacy</name></property>"));
     for (options, code) in [("-Pextra", 2), ("-Dlegacy", 2), ("-Dlegacy -P !extra", 0), ("-T 2", 0)]
     {

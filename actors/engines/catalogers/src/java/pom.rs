@@ -123,15 +123,14 @@ pub fn catalog_all(
     {
         for (result, other) in found.iter_mut().zip(catalog_build(&others, repository, &mut stored))
         {
-            add_other_build(result, other, repository.is_some());
+            add_other_build(result, other);
         }
     }
     found
 }
 
-/// Adds the packages that the project ships on some machines. Their missing POMs are only a remark if there is a
-/// repository, because Maven on this machine may never download them.
-fn add_other_build(found: &mut CatalogResult, other: CatalogResult, has_repository: bool) {
+/// Adds the packages that the project ships on some machines, and the gap if they are incomplete.
+fn add_other_build(found: &mut CatalogResult, other: CatalogResult) {
     let both = found.fingerprint.take().zip(other.fingerprint);
     found.fingerprint = both.map(|(own, other)| Box::new(own.joined(*other)));
 
@@ -140,9 +139,7 @@ fn add_other_build(found: &mut CatalogResult, other: CatalogResult, has_reposito
     };
     if is_partial(&other.declaration) && !is_partial(&found.declaration) {
         found.problems.extend(other.problems.into_iter().filter(|it| it.code == POM_NOT_FOUND));
-        if !has_repository {
-            found.declaration = other.declaration;
-        }
+        found.declaration = other.declaration;
     }
 
     let indexes: HashMap<String, usize> =
