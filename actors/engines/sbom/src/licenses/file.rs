@@ -18,6 +18,9 @@ pub(super) const UNRECOGNIZED_TEXT: &str = "LicenseRef-unrecognized-text";
 /// A file that only refers to other files has up to this many words.
 const REFERRAL_WORDS_MAX: usize = 50;
 
+/// A title with the holder's name has up to this many words.
+const TITLE_WORDS_MAX: usize = 15;
+
 /// A holder's name in the clauses of a license has up to this many words.
 const INSERTED_WORDS_MAX: usize = 17;
 
@@ -128,9 +131,14 @@ pub fn read_file(path: &str, role: FileRole, bytes: &[u8], stored: &mut LicenseT
                 .and_then(super::normal),
         );
     }
+
+    let states_terms = || {
+        own_word_count > REFERRAL_WORDS_MAX
+            || own_word_count > TITLE_WORDS_MAX && !grants::refers_elsewhere(text)
+    };
     if has_own_terms {
         licenses.push(OWN_TERMS.to_owned());
-    } else if licenses.is_empty() && own_word_count > REFERRAL_WORDS_MAX {
+    } else if licenses.is_empty() && states_terms() {
         licenses.push(UNRECOGNIZED_TEXT.to_owned());
     }
 
@@ -143,15 +151,19 @@ pub fn read_file(path: &str, role: FileRole, bytes: &[u8], stored: &mut LicenseT
     licensing
 }
 
-/// Returns true if a file adds conditions to its first license, or inserts a clause into it.
+/// Returns true if a file adds conditions to its first license, inserts a clause into it, or takes a right from it.
 fn has_own_terms(text: &str, found: &TextMatch) -> bool {
+    if !found.has_whole_grant {
+        return true;
+    }
+
     let mut of_main = found.rest.iter().filter(|passage| passage.start < found.main_end);
 
     of_main.any(|passage| {
         let is_inserted = found.clauses.contains(&passage.start);
         let passage = &text[passage.clone()];
 
-        is_inserted && word_count(passage) > INSERTED_WORDS_MAX
+        is_inserted && (word_count(passage) > INSERTED_WORDS_MAX || grants::has_limits(passage))
             || passage.split("\n\n").any(grants::has_conditions)
     })
 }
@@ -259,6 +271,33 @@ mod tests {
         assert_eq!(licenses(&"Die Weitergabe ist untersagt. ".repeat(20)), [UNRECOGNIZED_TEXT]);
         assert_eq!(licenses(&"本作品の再配布を禁止します。".repeat(20)), [UNRECOGNIZED_TEXT]);
         assert_eq!(licenses("See the files in the directory LICENSES."), Vec::<String>::new());
+    }
+
+    #[test]
+    fn a_short_text_that_refers_to_nothing_is_unrecognized() {
+        let terms = "Copies of this program are allowed as long as nobody earns money with them, and this text stays.";
+        let referral = "You can use this program under the terms of either license in the files next to this one.";
+
+        assert_eq!(licenses(terms), [UNRECOGNIZED_TEXT]);
+        assert_eq!(licenses(referral), Vec::<String>::new());
+    }
+
+    #[test]
+    fn a_narrowed_grant_is_custom_terms() {
+        for (id, words, replacement) in [
+            ("BSD-3-Clause", "with or without", "without"),
+            ("MIT", "hereby granted", "hereby not granted"),
+            ("MIT", "and/or sell", "but not sell"),
+            ("MIT", "furnished to do so", "furnished to do so, only on our devices"),
+            ("ISC", "is hereby", "is not hereby"),
+        ] {
+            let standard = texts::standard(id).unwrap().replace('\n', " ");
+            assert_eq!(
+                licenses(&standard.replace(words, replacement)),
+                [id, OWN_TERMS],
+                "{replacement}"
+            );
+        }
     }
 
     #[test]

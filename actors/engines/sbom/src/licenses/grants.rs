@@ -52,25 +52,43 @@ const CONDITIONS: [&str; 22] = [
 ];
 
 /// Phrases that no permissive license has, whichever words are near.
-const PROHIBITIONS: [&str; 18] = [
+const PROHIBITIONS: [&str; 23] = [
     "are not permitted",
+    "cannot be sold",
     "cannot be used",
     "confidential",
     "decompilation",
     "decompile",
+    "everyone except",
     "for commercial purpose",
     "for non commercial",
     "for noncommercial",
-    "is not granted",
     "may be reproduced",
+    "may be sold by",
     "may only be",
     "military",
     "no rights to",
+    "not be sold",
+    "not granted",
     "not sell",
     "nuclear facility",
     "permitted only",
     "reverse engineer",
     "reverse engineering",
+    "with restrictions",
+];
+
+/// Words that narrow a license if they are inserted into its clauses.
+const LIMITS: [&str; 9] = [
+    "and that",
+    "commercially",
+    "except",
+    "excluding",
+    "must",
+    "needs to",
+    "only",
+    "should",
+    "unless",
 ];
 
 /// Words near one of the `CONDITIONS` that make it a usual clause of a permissive license, in some other wording.
@@ -89,6 +107,22 @@ const USUAL_WORDS: [&str; 14] = [
     "names",
     "notice",
     "trademarks",
+];
+
+/// Words by which a short text refers to a well-known license, or to other files.
+const REFERRAL_WORDS: [&str; 12] = [
+    "apache",
+    "bsd",
+    "directory",
+    "domain",
+    "file",
+    "files",
+    "folder",
+    "isc",
+    "mit",
+    "mozilla",
+    "publicdomain",
+    "readme",
 ];
 
 /// How many words before and after a phrase are near.
@@ -174,6 +208,15 @@ pub(super) fn in_passage(passage: &str) -> Vec<String> {
 
 /// Returns true if a paragraph forbids or demands something, beyond the usual clauses.
 pub(super) fn has_conditions(paragraph: &str) -> bool {
+    has_unusual(paragraph, &CONDITIONS)
+}
+
+/// Returns true if words that were inserted into a license narrow it.
+pub(super) fn has_limits(insertion: &str) -> bool {
+    has_unusual(insertion, &LIMITS)
+}
+
+fn has_unusual(paragraph: &str, conditions: &[&str]) -> bool {
     let lowercase = paragraph.to_ascii_lowercase();
     let words = words(&lowercase);
 
@@ -188,7 +231,15 @@ pub(super) fn has_conditions(paragraph: &str) -> bool {
         near.iter().any(|word| USUAL_WORDS.contains(word))
     };
     (0..words.len())
-        .any(|at| has_phrase(at, &PROHIBITIONS) || has_phrase(at, &CONDITIONS) && !is_usual(at))
+        .any(|at| has_phrase(at, &PROHIBITIONS) || has_phrase(at, conditions) && !is_usual(at))
+}
+
+/// Returns true if a text names a well-known license or other files.
+pub(super) fn refers_elsewhere(text: &str) -> bool {
+    let lowercase = text.to_ascii_lowercase();
+    let mut words = lowercase.split(|c: char| !c.is_ascii_alphabetic());
+
+    words.any(|word| REFERRAL_WORDS.contains(&word))
 }
 
 pub(super) fn has_classpath_exception(passage: &str) -> bool {

@@ -12,10 +12,10 @@ use std::sync::LazyLock;
 /// The licenses that are recognized by their text. Near twins with other terms must be listed too, such as `JSON`
 /// beside `MIT`.
 #[rustfmt::skip]
-const IDS: [&str; 92] = [
+const IDS: [&str; 93] = [
     "0BSD", "AFL-2.1", "AFL-3.0", "AGPL-3.0-only", "Apache-1.1", "Apache-2.0", "Artistic-1.0-Perl",
     "Artistic-2.0", "Beerware", "blessing", "BlueOak-1.0.0", "BSD-2-Clause", "BSD-2-Clause-Patent",
-    "BSD-2-Clause-Views", "BSD-3-Clause", "BSD-3-Clause-No-Nuclear-License", "BSD-4-Clause",
+    "BSD-2-Clause-Views", "BSD-3-Clause", "BSD-3-Clause-LBNL", "BSD-3-Clause-No-Nuclear-License", "BSD-4-Clause",
     "BSD-4-Clause-UC", "BSL-1.0", "BUSL-1.1", "bzip2-1.0.6", "CC-BY-3.0", "CC-BY-4.0",
     "CC-BY-NC-4.0", "CC-BY-NC-ND-4.0", "CC-BY-NC-SA-4.0", "CC-BY-ND-4.0", "CC-BY-SA-4.0", "CC0-1.0",
     "CDDL-1.0", "CDDL-1.1",
@@ -45,6 +45,32 @@ static TEXTS: [&str; IDS.len()] = {
     }
     texts
 };
+
+/// Phrases that a copy of a short license must have, because one changed word in them can take a right away. `|`
+/// separates wordings of a phrase.
+const GRANTS: [(&[&str], &[&str]); 3] = [
+    (
+        &["MIT", "MIT-0", "X11"],
+        &[
+            "is hereby granted free of charge",
+            "any person obtaining|any person or|any person who|anyone obtaining",
+            "without restriction including without|without restriction including but",
+            "modify merge publish",
+            "or sell|and sell",
+        ],
+    ),
+    (
+        &["0BSD", "ISC"],
+        &[
+            "fee is hereby granted|purpose is hereby granted",
+            "software for any purpose|documentation for any purpose",
+        ],
+    ),
+    (
+        &["BSD-2-Clause", "BSD-3-Clause"],
+        &["or without modification|or without modifications", "are permitted|is permitted"],
+    ),
+];
 
 /// The share of a license's trigrams that a file must have. Holders' names replace up to a fifth of a short one.
 const PRESENT_PERCENT_MIN: usize = 72;
@@ -221,6 +247,8 @@ pub(super) struct TextMatch {
     pub(super) main_end: usize,
     /// The first copy of the first standard text, without its edges. A passage in it changes the license.
     pub(super) clauses: Range<usize>,
+    /// False if the first standard text lacks one of its [`GRANTS`].
+    pub(super) has_whole_grant: bool,
 }
 
 pub(super) fn find(text: &str) -> TextMatch {
@@ -254,6 +282,9 @@ pub(super) fn find(text: &str) -> TextMatch {
     found.sort_by_key(|(start, _)| *start);
     let main_end = found.get(1).map_or(text.len(), |(start, _)| *start);
 
+    let main_words = &words[..words.partition_point(|word| word.range.start < main_end)];
+    let has_whole_grant = first.is_none_or(|license| has_whole_grant(IDS[license], main_words));
+
     let is_llvm_exception =
         |passage: &Range<usize>| grants::is_llvm_exception(&text[passage.clone()]);
     for passage in rest.iter().filter(|passage| !is_llvm_exception(passage)) {
@@ -273,7 +304,18 @@ pub(super) fn find(text: &str) -> TextMatch {
         let plain = licenses.iter_mut().filter(|id| *id == "Apache-2.0");
         plain.for_each(|id| id.push_str(" WITH LLVM-exception"));
     }
-    TextMatch { licenses, rest, main_end, clauses }
+    TextMatch { licenses, rest, main_end, clauses, has_whole_grant }
+}
+
+fn has_whole_grant(id: &str, text: &[Word]) -> bool {
+    let has_wording = |wording: &str| {
+        let wanted = words(wording);
+        text.windows(wanted.len())
+            .any(|run| run.iter().zip(&wanted).all(|(word, other)| word.hash == other.hash))
+    };
+
+    let grants = GRANTS.iter().filter(|(ids, _)| ids.contains(&id));
+    grants.flat_map(|(_, phrases)| *phrases).all(|phrase| phrase.split('|').any(has_wording))
 }
 
 /// Returns the part of a file in which a license's trigrams occur for the first time.
