@@ -6,13 +6,7 @@ import re
 import shlex
 import shutil
 
-from loopback import CANARY, HERE, WORK, Node, Request, Response, files_of, serve
-
-PUBLIC_KEY = """-----BEGIN PUBLIC KEY-----
-MFkwEwYHKoZIzj0CAQYIKoZIzj0DAQcDQgAE23VOATtEeH1YhPQJWgjAXhPf+l6T
-E2Dw73woRpQ8WESfVvP+fjTWzZZM1/9pUGDKMeqsL5J+z+ieRXGEM8stTA==
------END PUBLIC KEY-----
-"""
+from loopback import CANARY, HERE, PUBLIC_KEY, WORK, Node, Request, Response, files_of, serve
 
 COMMANDS = """
 account add shop --email ops@example.com

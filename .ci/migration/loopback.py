@@ -27,6 +27,12 @@ atexit.register(shutil.rmtree, WORK)
 CANARY = "Canary"
 PASSWORD = f"{CANARY}-admin-7310-xq"
 
+PUBLIC_KEY = """-----BEGIN PUBLIC KEY-----
+MFkwEwYHKoZIzj0CAQYIKoZIzj0DAQcDQgAE23VOATtEeH1YhPQJWgjAXhPf+l6T
+E2Dw73woRpQ8WESfVvP+fjTWzZZM1/9pUGDKMeqsL5J+z+ieRXGEM8stTA==
+-----END PUBLIC KEY-----
+"""
+
 
 @dataclass
 class Request:

@@ -7,7 +7,7 @@ import shutil
 import time
 from typing import Any
 
-from loopback import CANARY, WORK, Node, Request, Response, files_of, serve, wait_until
+from loopback import CANARY, PUBLIC_KEY, WORK, Node, Request, Response, files_of, serve, wait_until
 
 FILES = WORK / "files"
 SECRET = f"{CANARY}-secret-8731-xyz"
@@ -192,6 +192,56 @@ spec:
     print("ok: plain values, empty lists and comments")
 
 
+def a_dry_run_finds_what_would_fail(node: Node) -> None:
+    mistakes = {
+        "between 1000 and": "kind: ClusterSettings\nname: settings\nspec: {audit_retention: {events: 5}}\n",
+        "has a user of that name": "kind: User\naccount: shop\nname: carol\n---\nkind: User\naccount: admin\nname: carol\n",
+    }
+    for message, text in mistakes.items():
+        (WORK / "mistake.yaml").write_text(text)
+        assert message in node.run("config", "apply", WORK / "mistake.yaml", "--dry-run", status=1), message
+    print("ok: a dry run finds a number out of range and a user in two accounts")
+
+
+def a_reverted_change_cannot_be_approved(node: Node) -> None:
+    def declare(trusted_for: str) -> None:
+        spec = {"public_key": PUBLIC_KEY, "trusted_for": [trusted_for]}
+        path.write_text(json.dumps({"kind": "Signer", "account": "admin", "name": "release", "spec": spec}))
+
+    def pending_count() -> int:
+        return len(node.get("/kedge/v1/waivers", "admin", status="pending")["waivers"])
+
+    directory = copy_of_files()
+    path = directory / "signer.yaml"
+
+    declare("vex")
+    node.run("config", "apply", directory, status=2)
+    assert pending_count() == 1
+
+    path.unlink()
+    node.run("config", "apply", directory, "--prune")
+    assert pending_count() == 0
+
+    declare("sbom")
+    node.run("config", "apply", directory)
+    declare("vex")
+    node.run("config", "apply", directory, status=2)
+
+    declare("sbom")
+    assert "withdraws" in node.run("config", "apply", directory)
+    assert pending_count() == 0
+    print("ok: a reverted change is withdrawn")
+
+
+def the_own_password_is_rotated_last(node: Node) -> None:
+    node.run("config", "apply", FILES, "--update-secrets", env={"SECRET_ADMIN_USER_ADMIN_PASSWORD": SECRET})
+
+    node.run("account", "list", status=4)
+    node.environment["KEDGE_PASSWORD"] = SECRET
+    node.run("account", "list")
+    print("ok: the own password")
+
+
 def a_redirect_and_a_new_account_are_drift(node: Node) -> None:
     node.run("account", "add", "unknown")
     assert "lack the account 'unknown'" in node.run("config", "apply", FILES, "--prune", "--dry-run", status=2)
@@ -211,7 +261,11 @@ def main() -> None:
     rotation_succeeds_or_fails(node)
     prune_keeps_what_it_was_not_shown(node)
     a_key_that_cannot_write_previews(node)
+    a_dry_run_finds_what_would_fail(node)
+    a_reverted_change_cannot_be_approved(node)
     files_are_read_and_kept_as_written(node)
+
+    the_own_password_is_rotated_last(node)
     a_redirect_and_a_new_account_are_drift(node)
 
 

@@ -6,8 +6,10 @@ pub mod class;
 use crate::command::entities::Rules;
 use crate::command::{Command, Needs};
 use crate::limits::{
-    AUDIT_ACCESS_KEPT, AUDIT_KEPT_MAX, BREAKGLASS_KEPT, DECISIONS_KEPT, EVENTS_KEPT_MAX,
+    AUDIT_ACCESS_KEPT, AUDIT_KEPT_MAX, AUDIT_RETENTION_MAX, BREAKGLASS_KEPT, DECISIONS_KEPT,
+    EVENT_RETENTION_MAX, EVENTS_KEPT_MAX, RETENTION_MIN,
 };
+use crate::message::{self, Message};
 use crate::permission::Permission;
 use crate::tokens::AccountName;
 use kedge_artifact::digest::Digest;
@@ -145,6 +147,31 @@ pub struct RetentionUpdate {
     pub admission_decisions: Option<u64>,
     /// See [`Retention::breakglass_decisions`].
     pub breakglass_decisions: Option<u64>,
+}
+
+impl RetentionUpdate {
+    /// Returns the name, the new value and the maximum of each setting that changes.
+    pub fn settings(&self) -> impl Iterator<Item = (&'static str, u64, u64)> {
+        let all = [
+            ("audit_records", self.audit_records, AUDIT_RETENTION_MAX),
+            ("access_changes", self.access_changes, AUDIT_RETENTION_MAX),
+            ("events", self.events, EVENT_RETENTION_MAX),
+            ("admission_decisions", self.admission_decisions, EVENT_RETENTION_MAX),
+            ("breakglass_decisions", self.breakglass_decisions, EVENT_RETENTION_MAX),
+        ];
+        all.into_iter().filter_map(|(name, value, max)| Some((name, value?, max)))
+    }
+
+    /// # Errors
+    /// A value is out of range.
+    pub fn check(&self) -> Result<(), Message> {
+        match self.settings().find(|(_, value, max)| !(RETENTION_MIN..=*max).contains(value)) {
+            Some((name, _, max)) => {
+                Err(message::retention_out_of_range(&name, &RETENTION_MIN, &max))
+            }
+            None => Ok(()),
+        }
+    }
 }
 
 /// A node's statement about a range of the audit log. The range consists of the records with

@@ -1,7 +1,7 @@
 //! Reads the resources of a node.
 
 use super::kinds::grant::Grants;
-use super::kinds::{Kind, Settings, with_settings};
+use super::kinds::{Kind, Settings, signer, with_settings};
 use super::resource::{Key, Resource};
 use crate::Session;
 use crate::exit::{Exit, Failure};
@@ -29,6 +29,8 @@ pub(crate) struct Node {
 #[derive(Default)]
 pub(crate) struct State {
     pub(crate) resources: BTreeMap<Key, Resource>,
+    /// The objects whose creation or change awaits approval.
+    pub(crate) requested: BTreeSet<Key>,
     /// The user who is logged in.
     pub(crate) caller: String,
 }
@@ -67,7 +69,11 @@ impl Node {
                 .insert(if key.kind == Kind::Account { &key.name } else { &key.account }.clone());
         }
 
-        self.read(|name| accounts.contains(name)).await
+        let mut state = self.read(|name| accounts.contains(name)).await?;
+        for account in self.accounts.iter().filter(|account| accounts.contains(&account.name)) {
+            state.requested.extend(signer::requested(&self.client, &account.name).await?);
+        }
+        Ok(state)
     }
 
     /// Reads the objects that belong to no account, and those of the selected accounts.

@@ -115,6 +115,11 @@ fn change(desired: &Resource, state: &State, options: Options<'_>) -> Option<Cha
         differences.push("password: the user has none".to_owned());
     }
 
+    // Otherwise a change that was reverted in the files could still be approved.
+    if current.is_some() && differences.is_empty() && state.requested.contains(&desired.key) {
+        differences.push("withdraws a change that awaits approval".to_owned());
+    }
+
     let action = if current.is_none() {
         Action::Create
     } else if !differences.is_empty() {
@@ -200,6 +205,7 @@ fn undeclared<'s>(desired: &[Resource], state: &'s State) -> Vec<&'s Key> {
         | Kind::Watch => true,
     };
 
-    let extra = state.resources.values().filter(|it| !declared.contains(&it.key));
-    extra.filter(|it| is_managed(&it.key) && is_deletable(it)).map(|it| &it.key).collect()
+    let stored = state.resources.values().filter(|it| is_deletable(it)).map(|it| &it.key);
+    let keys: BTreeSet<&Key> = stored.chain(&state.requested).collect();
+    keys.into_iter().filter(|key| !declared.contains(key) && is_managed(key)).collect()
 }

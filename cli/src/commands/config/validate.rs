@@ -50,6 +50,7 @@ pub(crate) async fn problems(
                 problems.push(resource.problem("name", "a built-in role cannot be changed"));
             }
             problems.extend(check_name(resource).err().map(|it| resource.problem("name", it)));
+            problems.extend(user_elsewhere(resource, &known));
         }
 
         // A grant creates its team.
@@ -93,6 +94,20 @@ pub(super) fn deletions(desired: &[Resource], changes: &[Change]) -> Result<Vec<
         }
     }
     Ok(problems)
+}
+
+/// The name of a user is unique in the cluster.
+fn user_elsewhere(new: &Resource, known: &BTreeSet<Key>) -> Option<Problem> {
+    if new.key.kind != Kind::User {
+        return None;
+    }
+
+    let mut users = known.iter().filter(|key| key.kind == Kind::User);
+    let other = users.find(|key| key.name == new.key.name && key.account != new.key.account)?;
+
+    let message =
+        format!("the account '{}' has a user of that name; delete that user first", other.account);
+    Some(new.problem("account", message))
 }
 
 fn references(resource: &Resource) -> Result<Vec<Reference>, Failure> {

@@ -240,3 +240,24 @@ pub struct RetentionUpdate {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub breakglass_decisions: Option<u64>,
 }
+
+impl From<RetentionUpdate> for kedge_model::audit::RetentionUpdate {
+    fn from(update: RetentionUpdate) -> Self {
+        let RetentionUpdate {
+            audit_records,
+            access_changes,
+            events,
+            admission_decisions,
+            breakglass_decisions,
+        } = update;
+        Self { audit_records, access_changes, events, admission_decisions, breakglass_decisions }
+    }
+}
+
+impl RetentionUpdate {
+    /// # Errors
+    /// A value is out of range.
+    pub fn check(self) -> Result<(), String> {
+        kedge_model::audit::RetentionUpdate::from(self).check().map_err(|text| text.to_string())
+    }
+}

@@ -19,7 +19,7 @@ use crate::limits::{
 };
 use kedge_api::kedge::audit::{
     AuditPage, AuditQuery, AuditRecord, GetRetention, ListAuditRecords, Operations, Retention,
-    RetentionUpdate, UpdateRetention,
+    UpdateRetention,
 };
 use kedge_artifact::digest::Digest;
 use kedge_artifact::time::Timestamp;
@@ -82,21 +82,7 @@ async fn update_retention(
     caller: &Identity,
     UpdateRetention { body }: UpdateRetention,
 ) -> Result<Retention, AppError> {
-    let RetentionUpdate {
-        audit_records,
-        access_changes,
-        events,
-        admission_decisions,
-        breakglass_decisions,
-    } = body;
-    let update = audit::RetentionUpdate {
-        audit_records,
-        access_changes,
-        events,
-        admission_decisions,
-        breakglass_decisions,
-    };
-    let change = audit::Change::SetRetention(update);
+    let change = audit::Change::SetRetention(body.into());
     let audit::Answer::Retention(retention) = cx.change(caller.caller(), change).await? else {
         return Err(AppError::unexpected("the retention settings"));
     };

@@ -9,10 +9,7 @@ use crate::apply::{Result, Work, reject};
 use crate::row::{self, StateError, at};
 use kedge_model::audit::class::AuditClass;
 use kedge_model::audit::{AuditRecord, Origin, RETENTION_SINCE, Retention, RetentionUpdate};
-use kedge_model::limits::{
-    AUDIT_KEPT_MAX, AUDIT_RETENTION_MAX, EVENT_RETENTION_MAX, PAGE_ROWS_MAX, RETENTION_MIN,
-};
-use kedge_model::message;
+use kedge_model::limits::{AUDIT_KEPT_MAX, PAGE_ROWS_MAX};
 use kedge_model::rejection::RejectionCode;
 use kedge_model::tokens::AccountName;
 use kedge_storage::keyspaces::{Key, Keyspace};
@@ -84,31 +81,19 @@ pub fn dropped_through(view: &dyn View) -> std::result::Result<u64, StateError> 
     Ok(row::counter(view, at::system_counter(AGED_THROUGH))?.max(oldest - 1))
 }
 
-/// Name, new value and upper limit of each setting that an update changes.
-fn settings(update: &RetentionUpdate) -> impl Iterator<Item = (&'static str, u64, u64)> {
-    let all = [
-        ("audit_records", update.audit_records, AUDIT_RETENTION_MAX),
-        ("access_changes", update.access_changes, AUDIT_RETENTION_MAX),
-        ("events", update.events, EVENT_RETENTION_MAX),
-        ("admission_decisions", update.admission_decisions, EVENT_RETENTION_MAX),
-        ("breakglass_decisions", update.breakglass_decisions, EVENT_RETENTION_MAX),
-    ];
-    all.into_iter().filter_map(|(name, value, max)| Some((name, value?, max)))
-}
-
 pub(super) fn subject(update: &RetentionUpdate) -> String {
-    settings(update).map(|(name, value, _)| format!("{name}={value}")).collect::<Vec<_>>().join(" ")
+    update
+        .settings()
+        .map(|(name, value, _)| format!("{name}={value}"))
+        .collect::<Vec<_>>()
+        .join(" ")
 }
 
 pub(super) fn set(work: &mut Work<'_, '_>, update: &RetentionUpdate) -> Result<Retention> {
-    for (name, value, max) in settings(update) {
-        if !(RETENTION_MIN..=max).contains(&value) {
-            return reject(
-                RejectionCode::Invalid,
-                message::retention_out_of_range(&name, &RETENTION_MIN, &max),
-            );
-        }
+    if let Err(text) = update.check() {
+        return reject(RejectionCode::Invalid, text);
     }
+
     let old = retention(&work.txn)?;
     let new = Retention {
         audit_records: update.audit_records.unwrap_or(old.audit_records),

@@ -7,7 +7,7 @@ use crate::exit::Failure;
 use kedge_api::anchore::notifications::{
     ListEndpoints, NotificationEndpointEnabledStatus, UpdateEndpointStatus,
 };
-use kedge_api::kedge::audit::{GetRetention, UpdateRetention};
+use kedge_api::kedge::audit::{GetRetention, RetentionUpdate, UpdateRetention};
 use kedge_api::kedge::feeds::{ListFeedDrivers, PutFeedDriver, SetFeedDriverRequest};
 use kedge_api::kedge::retention::{GetLifecycleRetention, SetLifecycleRetention};
 use kedge_client::Client;
@@ -96,7 +96,20 @@ impl Settings for ClusterSettings {
                 )));
             }
         }
-        Ok(None)
+
+        if let Some(key) = self
+            .lifecycle_retention
+            .iter()
+            .find_map(|(key, value)| u32::try_from(*value).is_err().then_some(key))
+        {
+            return Ok(Some(mistake(
+                &format!("spec.lifecycle_retention.{key}"),
+                "the number is too large",
+            )));
+        }
+
+        let audit_retention: RetentionUpdate = recast(&self.audit_retention)?;
+        Ok(audit_retention.check().err().map(|cause| mistake("spec.audit_retention", cause)))
     }
 
     fn to_spec(&self) -> Value {
