@@ -338,6 +338,54 @@ def a_later_run_follows_anchore(node: Node) -> None:
     print("ok: a new analysis is copied, and a changed rule and a tag without its newest image are reported")
 
 
+def objects_without_an_equivalent_do_not_fail(node: Node) -> None:
+    [correction] = RESPONSES["/corrections"]
+    origin = {"field_name": "origin", "field_value": "Acme"}
+    purl = {"field_name": "purl", "field_value": "pkg:maven/com.example/yaml"}
+    RESPONSES["/corrections"] += [correction | {"uuid": "2", "replace": [origin]}, correction | {"uuid": "3", "replace": [origin, purl]}]
+    RESPONSES["/archives/rules"].append({"rule_id": "2", "transition": "delete", "selector": {"repository": "old"}})
+
+    lines = "\n".join(migrate(node)["not_copied"])
+    for name in ("correction 2 in shop", "the field 'origin' of correction 3", "archive rule 2 in shop"):
+        assert name in lines, (name, lines)
+    assert [purl] in [it["replace"] for it in node.get("/v2/corrections")]
+    print("ok: objects without an equivalent are reported")
+
+
+def a_rule_for_all_accounts_needs_all_accounts(node: Node) -> None:
+    RESPONSES["/archives/rules"].append({"rule_id": "3", "transition": "archive", "analysis_age_days": 900, "system_global": True})
+
+    assert "it applies to all accounts" in node.run("migrate", ANCHORE, WORK / "migration", "--only", "shop")
+    assert [it["analysis_age_days"] for it in node.get("/v2/archives/rules")] == [400]
+    RESPONSES["/archives/rules"].pop()
+    print("ok: --only copies no rule for all accounts")
+
+
+def a_missing_route_deletes_no_annotation(node: Node) -> None:
+    path = f"/images/{CLEAN.digest}/vuln-annotations"
+    annotations = RESPONSES.pop(path)
+
+    [failure] = migrate(node, status=1)["failed"]
+    assert "Anchore returned 404 for /v2/images/" in failure, failure
+    assert len(node.get(f"/v2{path}")["items"]) == 1
+    RESPONSES[path] = annotations
+    print("ok: a 404 deletes no annotation")
+
+
+def two_spellings_of_a_tag_are_reported(node: Node) -> None:
+    image = Image("docker.io/library/nginx:0", age_days=1)
+    IMAGES.append(image)
+    BY_DIGEST[image.digest] = image
+
+    rows = RESPONSES["/summaries/image-tags"]["items"]
+    times = dict.fromkeys(["created_at", "analyzed_at", "tag_detected_at"], NOW - DAY)
+    rows.append(rows[0] | times | {"full_tag": image.tag, "image_digest": image.digest})
+
+    lines = migrate(node)["not_copied"]
+    assert any(line.startswith("the tag docker.io/nginx:0") and image.digest[7:19] in line for line in lines), lines
+    print("ok: two spellings of a tag")
+
+
 def main() -> None:
     node = Node("target")
 
@@ -354,6 +402,10 @@ def main() -> None:
     history_is_copied(node)
     every_object_is_accounted_for(node, report)
     a_later_run_follows_anchore(node)
+    objects_without_an_equivalent_do_not_fail(node)
+    a_rule_for_all_accounts_needs_all_accounts(node)
+    a_missing_route_deletes_no_annotation(node)
+    two_spellings_of_a_tag_are_reported(node)
 
 
 main()

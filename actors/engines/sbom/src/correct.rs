@@ -67,6 +67,15 @@ fn field(name: &str) -> Option<Field> {
     FIELDS.into_iter().find(|(known, _)| *known == plain).map(|(_, field)| field)
 }
 
+/// Returns true if a correction can set the field with this name.
+#[must_use]
+pub fn is_replaceable(name: &str) -> bool {
+    matches!(
+        field(name),
+        Some(Field::Name | Field::Version | Field::Purl | Field::Cpes | Field::License)
+    )
+}
+
 fn kinds(word: &str) -> impl Fn(PackageKind) -> bool {
     move |kind| is_package_type(kind, word) || kind.is_os() && word.eq_ignore_ascii_case("os")
 }

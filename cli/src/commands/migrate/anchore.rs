@@ -39,7 +39,7 @@ impl Anchore {
     /// Sends a request. An operation that could change Anchore does not compile.
     pub(super) async fn bytes<O: Operation>(&self, operation: O) -> Result<Vec<u8>, Failure> {
         const { assert!(matches!(O::ROUTE.method, Method::Get)) };
-        self.fetch(Request::new(operation)).await
+        self.fetch(Request::new(operation)).await.map_err(|error| failure(O::ROUTE.path, error))
     }
 
     pub(super) async fn get(&self, operation: impl Operation) -> Result<Value, Failure> {
@@ -87,7 +87,7 @@ impl Anchore {
         }
     }
 
-    async fn fetch(&self, request: Request) -> Result<Vec<u8>, Failure> {
+    async fn fetch(&self, request: Request) -> Result<Vec<u8>, Error> {
         let mut attempt_count = 0;
         loop {
             let error = match self.0.fetch(request.clone()).await {
@@ -98,7 +98,7 @@ impl Anchore {
             attempt_count += 1;
             match wait_after(&error).filter(|_| attempt_count <= ATTEMPTS_MAX) {
                 Some(wait) => tokio::time::sleep(wait).await,
-                None => return Err(failure(error)),
+                None => return Err(error),
             }
         }
     }
@@ -115,14 +115,16 @@ fn wait_after(error: &Error) -> Option<Duration> {
 }
 
 /// The usual hints are about a kedge node. A missing permission affects only its own request.
-fn failure(error: Error) -> Failure {
+fn failure(route: &str, error: Error) -> Failure {
     let status = if let Error::Refused(refusal) = &error { refusal.status } else { 0 };
     let failure = Failure::from(error);
 
+    let refusal = || format!("Anchore returned {status} for {route}: {}", failure.message);
     let (exit, message) = match status {
         401 => (Exit::Auth, "Anchore rejected the credentials; they may have expired".to_owned()),
-        403 => (Exit::Error, format!("Anchore: {}", failure.message)),
-        _ => (failure.exit, format!("Anchore: {}", failure.message)),
+        403 => (Exit::Error, refusal()),
+        0 => (failure.exit, format!("Anchore: {}", failure.message)),
+        _ => (failure.exit, refusal()),
     };
     Failure { exit, message, hint: None, ..failure }
 }

@@ -82,6 +82,9 @@ pub(crate) struct MigrateArgs {
     jobs: u8,
 }
 
+/// Code of the failure for an object that kedge does not accept, so that another run would not copy it either.
+const NO_EQUIVALENT: &str = "no_equivalent";
+
 /// The two sides of one account, and the report of the whole run.
 struct Migration<'a> {
     ui: Ui,
@@ -135,6 +138,9 @@ impl Migration<'_> {
         match create().await {
             Ok(is_new) => self.report.borrow_mut().copied(&object, is_new),
             Err(failure) if is_fatal(&failure) => return Err(failure),
+            Err(failure) if failure.code.as_deref() == Some(NO_EQUIVALENT) => {
+                self.skip(&object, Section::NotCopied, &failure.message);
+            }
             Err(failure) => self.skip(&object, Section::Failed, &failure.message),
         }
         Ok(())

@@ -1,8 +1,8 @@
 //! Copies what an account has besides its configuration and assets: corrections, subscriptions and archive rules.
 
-use super::Migration;
 use super::anchore::{convert, stored_tag, text};
 use super::report::Section;
+use super::{Migration, NO_EQUIVALENT};
 use crate::commands::inventory::watch::SUBSCRIPTION_TYPE as INVENTORY;
 use crate::exit::Failure;
 use kedge_api::anchore::archives::{
@@ -17,6 +17,8 @@ use kedge_api::anchore::subscriptions::{
     SubscriptionUpdate, UpdateSubscription,
 };
 use kedge_api::kedge::running::GetRunningAnalysis;
+use kedge_client::Error;
+use kedge_sbom::correct::is_replaceable;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
@@ -67,6 +69,25 @@ pub(super) async fn create_once(
     migration.create(noun, name, create).await
 }
 
+fn rejection(error: Error) -> Failure {
+    let is_invalid =
+        matches!(&error, Error::Refused(refusal) if matches!(refusal.status, 400 | 422));
+    let failure = Failure::from(error);
+
+    if is_invalid { failure.code(NO_EQUIVALENT) } else { failure }
+}
+
+/// Returns a correction, and the fields that it no longer replaces. Anchore can replace any field of its listings.
+fn correction(stored: &Value) -> Result<(Correction, Vec<String>), Failure> {
+    let mut body: Correction = convert(stored)?;
+
+    let has_effect = body.replace.iter().any(|field| is_replaceable(&field.field_name));
+    let omitted =
+        body.replace.extract_if(.., |field| has_effect && !is_replaceable(&field.field_name));
+    let omitted = omitted.map(|field| field.field_name).collect();
+    Ok((body, omitted))
+}
+
 pub(super) async fn corrections(migration: &Migration<'_>) -> Result<(), Failure> {
     let operation = || GetCorrections { query: CorrectionsQuery::default() };
     let present = migration.node.call(operation()).await?;
@@ -76,18 +97,30 @@ pub(super) async fn corrections(migration: &Migration<'_>) -> Result<(), Failure
     let is_present = |body: &Correction| {
         present.iter().any(|it| it.matches == body.matches && it.replace == body.replace)
     };
-    let has_equal =
-        wanted.iter().map(|it| (text(it, "uuid"), convert(it).is_ok_and(|body| is_present(&body))));
+    let has_equal = wanted
+        .iter()
+        .map(|it| (text(it, "uuid"), correction(it).is_ok_and(|(body, _)| is_present(&body))));
     report_conflicts(migration, "correction", &has_equal.collect());
 
     for stored in wanted {
         let create = async || {
-            let body: Correction = convert(&stored)?;
+            let (body, omitted) = correction(&stored)?;
+            for field in omitted {
+                let name = format!("the field '{field}' of correction {}", text(&stored, "uuid"));
+                migration.note_not_copied(&name, "kedge does not match by this field");
+            }
+
             if is_present(&body) {
                 return Ok(false);
             }
 
-            match migration.node.call(AddCorrection { body }).await?.kedge_pending_approval {
+            match migration
+                .node
+                .call(AddCorrection { body })
+                .await
+                .map_err(rejection)?
+                .kedge_pending_approval
+            {
                 Some(waiver) => Err(Failure::error(format!("it awaits approval as {waiver}"))),
                 None => Ok(true),
             }
@@ -203,7 +236,7 @@ pub(super) async fn archive_rules(
                 return Ok(false);
             }
 
-            migration.node.send(CreateAnalysisArchiveRule { body }).await?;
+            migration.node.send(CreateAnalysisArchiveRule { body }).await.map_err(rejection)?;
             Ok(true)
         };
         create_once(migration, ARCHIVE_RULE, &id, create).await?;
