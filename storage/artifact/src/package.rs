@@ -60,6 +60,21 @@ pub struct Package {
     pub licensing: Option<Box<Licensing>>,
 }
 
+/// Normalizes a Python project name (PEP 503): lowercase, with each run of `.`, `-` and `_`
+/// replaced by one dash.
+#[must_use]
+pub fn python_name(name: &str) -> String {
+    let mut out = String::with_capacity(name.len());
+    for c in name.chars() {
+        if !matches!(c, '.' | '-' | '_') {
+            out.push(c.to_ascii_lowercase());
+        } else if !out.ends_with('-') {
+            out.push('-');
+        }
+    }
+    out
+}
+
 /// A source package. Distribution advisories refer to packages by this name.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct SourcePackage {

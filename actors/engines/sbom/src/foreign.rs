@@ -3,7 +3,9 @@
 use crate::limits::SBOM_PURL_BYTES_MAX;
 use kedge_artifact::distro::Distro;
 use kedge_artifact::go::GoCode;
-use kedge_artifact::package::{Package, PackageDetails, PackageId, PackageKind, SourcePackage};
+use kedge_artifact::package::{
+    Package, PackageDetails, PackageId, PackageKind, SourcePackage, python_name,
+};
 use kedge_artifact::problem::Problem;
 use kedge_artifact::vex::SBOM_DESCRIBES;
 use packageurl::PackageUrl;
@@ -111,21 +113,6 @@ pub(super) fn with_capitals(name: String, id: Option<&str>) -> String {
 /// `go.mod` does not list it.
 pub(super) fn is_own_go_module(package_type: Option<&str>, version: Option<&str>) -> bool {
     package_type == Some("gomod") && version.is_none_or(str::is_empty)
-}
-
-/// Normalizes a Python project name (PEP 503): lowercase, with each run of `.`, `-` and `_`
-/// replaced by one dash.
-#[must_use]
-pub fn python_name(name: &str) -> String {
-    let mut out = String::with_capacity(name.len());
-    for c in name.chars() {
-        if !matches!(c, '.' | '-' | '_') {
-            out.push(c.to_ascii_lowercase());
-        } else if !out.ends_with('-') {
-            out.push('-');
-        }
-    }
-    out
 }
 
 fn full_name(kind: PackageKind, namespace: &str, name: &str, subpath: Option<&str>) -> String {

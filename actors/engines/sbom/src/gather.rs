@@ -19,6 +19,7 @@ use crate::limits::{
 };
 use crate::unstated::outside_of_modules;
 use crate::{Document, DocumentInfo, Format, Issue, Level, Loss, SbomError, unstated};
+use kedge_artifact::anchore::{STATED_NAME, is_package_name};
 use kedge_artifact::distro::Distro;
 use kedge_artifact::package::{FIELD_BYTES_MAX, LICENSES_MAX, LOCATIONS_MAX};
 use kedge_artifact::package::{
@@ -69,6 +70,11 @@ pub(super) struct Facts {
     pub(super) module: Option<String>,
     pub(super) size: Option<u64>,
     pub(super) details: Option<PackageDetails>,
+    /// From the manifest of a Java archive.
+    pub(super) implementation_version: String,
+    pub(super) specification_version: String,
+    /// Whether Anchore's rules know the package by the document's name.
+    pub(super) keeps_name: bool,
     /// Whether the package is a development-only dependency.
     pub(super) development: bool,
     pub(super) credits: Credits,
@@ -350,6 +356,8 @@ impl DocumentBuilder {
                 let is_other = package.kind != PackageKind::Python;
                 if is_other && stated.name.eq_ignore_ascii_case(&package.name) {
                     package.name = stated.name;
+                } else if stated.facts.keeps_name {
+                    self.keep_name(&package, stated.name);
                 }
                 package
             }
@@ -377,6 +385,12 @@ impl DocumentBuilder {
         if let PackageDetails::Rpm { module: module @ None, .. } = &mut package.details {
             *module = facts.module.or_else(|| outside_of_modules(&package.version));
         }
+        if let PackageDetails::Java { implementation_version, specification_version, .. } =
+            &mut package.details
+        {
+            *implementation_version = facts.implementation_version;
+            *specification_version = facts.specification_version;
+        }
         package.origin = stated.origin.map(|origin| self.credit(origin));
         package.licenses = stated.licenses.into_iter().take(LICENSES_MAX).collect();
         facts.credits.apply(&mut package, self);
@@ -388,6 +402,13 @@ impl DocumentBuilder {
         let arch = package.architecture.as_deref().unwrap_or("");
         package.id = PackageId::derive(package.kind, &package.name, &package.version, arch, "");
         Some(package)
+    }
+
+    /// Records a name that the package's purl does not give, so that rules can match it.
+    fn keep_name(&mut self, package: &Package, name: String) {
+        if !name.is_empty() && !is_package_name(package.kind, &package.name, &name) {
+            self.problems.push(Problem::info(STATED_NAME, &*package.purl, name));
+        }
     }
 
     /// Stores the document's CPE names on a binary package. For other packages, counts the names

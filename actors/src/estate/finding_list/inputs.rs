@@ -6,7 +6,7 @@ use super::record::{Match, State};
 use crate::checks::active_exceptions::{self, ActiveExceptions};
 use crate::checks::corrections;
 use crate::checks::vex::Statements;
-use crate::estate::row::names_of;
+use crate::estate::row::{names_of, normalize_name};
 use crate::runtime::fault::Fault;
 use crate::runtime::shared::Shared;
 use kedge_artifact::digest::Digest;
@@ -81,7 +81,8 @@ impl MatchInputs {
             return Ok(Arc::clone(self));
         }
 
-        let corrected_name = |it: &Correction| corrections::rule(&it.rule).name().map(Into::into);
+        let corrected_name =
+            |it: &Correction| corrections::rule(&it.rule).name().map(normalize_name);
         Ok(Arc::new(Self {
             vex,
             corrected_names: corrections.iter().map(corrected_name).collect(),
@@ -108,8 +109,14 @@ impl MatchInputs {
 
     /// Tests only the name, because the index lacks some fields that a correction may test.
     pub(super) fn may_correct(&self, package: &Package) -> bool {
-        let is_named = |name: &String| names_of(package).any(|own| own == name);
-        self.corrected_names.iter().any(|name| name.as_ref().is_none_or(is_named))
+        if self.corrected_names.is_empty() {
+            return false;
+        }
+
+        let own_names: Vec<String> = names_of(package).map(normalize_name).collect();
+        self.corrected_names
+            .iter()
+            .any(|name| name.as_ref().is_none_or(|name| own_names.contains(name)))
     }
 
     /// Returns the sorted positions of the exceptions for a vulnerability.

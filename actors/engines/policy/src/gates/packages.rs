@@ -5,7 +5,7 @@ use super::{
 };
 use crate::items::Items;
 use crate::params::{COMPARISONS, Comparison, TEXT_CHECKS, text_check};
-use kedge_artifact::anchore::{is_package_type, package_name, package_type};
+use kedge_artifact::anchore::{PackageNames, is_package_type, package_type};
 use kedge_artifact::extras::{AlteredFile, analyzer};
 use kedge_artifact::package::{Package, PackageKind};
 use kedge_version::Scheme;
@@ -160,16 +160,11 @@ pub const GATE: Gate = Gate {
     ],
 };
 
-/// Returns the names that a rule may use for a package. A Java archive also matches by its artifact
-/// ID alone, as in content listings.
-fn names(package: &Package) -> impl Iterator<Item = &str> {
-    let short = package_name(package.kind, &package.name);
-    std::iter::once(package.name.as_str()).chain((short != package.name).then_some(short))
-}
-
 fn named<'a>(rule: &Rule<'a>, name: &str) -> Vec<&'a Package> {
+    let names = PackageNames::new(rule.facts.sbom);
+
     let packages = rule.facts.sbom.packages.iter();
-    packages.filter(|package| names(package).any(|own| own == name)).collect()
+    packages.filter(|package| names.of(package, &[name]).any(|own| own == name)).collect()
 }
 
 pub(super) fn scheme(kind: PackageKind) -> Scheme {
@@ -285,13 +280,20 @@ fn metadata(rule: &Rule<'_>, sink: &mut Sink<'_, '_>) -> Result<(), CannotEvalua
     let check = params.word("name_comparison").unwrap_or("=");
     let value =
         params.text_value(check, name.unwrap_or(""), Items::Names).map_err(CannotEvaluate)?;
+
+    let names = PackageNames::new(rule.facts.sbom);
+    let spellings = Items::Names.split(name.unwrap_or(""));
     let is_named = |package: &Package| match check {
         "exists" => true,
         "not_exists" => false,
         _ if name.is_none() => true,
         // A positive check needs one matching name. A negated check must hold for all names.
-        "=" | "like" | "in" => names(package).any(|own| text_check(check, own, &value)),
-        "!=" | "not_like" | "not_in" => names(package).all(|own| text_check(check, own, &value)),
+        "=" | "like" | "in" => {
+            names.of(package, &spellings).any(|own| text_check(check, own, &value))
+        }
+        "!=" | "not_like" | "not_in" => {
+            names.of(package, &spellings).all(|own| text_check(check, own, &value))
+        }
         _ => text_check(check, &package.name, &value),
     };
     let version = params.text("version");

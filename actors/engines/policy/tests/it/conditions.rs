@@ -3,7 +3,7 @@
 use crate::common::{image, policy, read, rule};
 use crate::gates::{findings, found, made_for};
 use kedge_artifact::distro::Distro;
-use kedge_artifact::package::{Location, PackageKind};
+use kedge_artifact::package::{Location, Package, PackageKind};
 use kedge_artifact::problem::Problem;
 use kedge_policy::{DockerfileMode, Policy};
 
@@ -27,6 +27,67 @@ fn a_java_archive_matches_by_artifact_id() {
     ] {
         assert_eq!(found(&image, "packages", trigger, params).len(), count, "{trigger} {params}");
     }
+}
+
+/// Returns how often a trigger fires for packages with these names, versions and paths.
+fn count_for(kind: PackageKind, packages: &[[&str; 3]], trigger: &str, params: &str) -> usize {
+    let mut image = image();
+    let template = image.sbom.packages[0].clone();
+
+    let packages = packages.iter().map(|[name, version, path]| Package {
+        kind,
+        name: (*name).into(),
+        version: (*version).into(),
+        locations: vec![Location { path: (*path).into(), layer: None }],
+        ..template.clone()
+    });
+    image.sbom.packages = packages.collect();
+    found(&image, "packages", trigger, params).len()
+}
+
+#[test]
+fn a_java_archive_matches_by_its_file_name() {
+    let archives = [
+        ["org.apache.tomcat:tomcat-catalina", "9.0.88", "/usr/local/tomcat/lib/catalina.jar"],
+        ["org.apache.logging.log4j:log4j-1.2-api", "2.17.1", "/lib/log4j-1.2-api-2.17.1.jar"],
+        ["com.example:core", "2.0", "/app.war!WEB-INF/lib/shop-core-2.0.jar"],
+        ["com.google.guava:guava", "32.0", "/app.war!WEB-INF/lib/shop-core-2.0.jar"],
+    ];
+
+    for (trigger, params, count) in [
+        ("denylist", "name=catalina", 1),
+        ("denylist", "name=log4j", 0),
+        ("denylist", "name=shop-core;version=2.0", 1),
+        ("denylist", "name=shop-core;version=32.0", 0),
+        ("required_package", "name=shop-core;version=3;version_match_type=minimum", 1),
+        ("metadata", "name=catalina", 1),
+    ] {
+        assert_eq!(count_for(PackageKind::Java, &archives, trigger, params), count, "{params}");
+    }
+}
+
+#[test]
+fn a_name_matches_in_every_spelling_that_its_registry_accepts() {
+    for (kind, stored, trigger, params, count) in [
+        (PackageKind::Python, "pyyaml", "denylist", "name=PyYAML", 1),
+        (PackageKind::Python, "ruamel-yaml", "denylist", "name=ruamel.yaml", 1),
+        (PackageKind::Python, "pyyaml", "metadata", "name=Flask,PyYAML;name_comparison=in", 1),
+        (PackageKind::Python, "pyyaml", "metadata", "name=PyYAML;name_comparison=!=", 0),
+        (PackageKind::Nuget, "Newtonsoft.Json", "denylist", "name=newtonsoft.json", 1),
+        (PackageKind::Npm, "JSONStream", "denylist", "name=jsonstream", 0),
+    ] {
+        assert_eq!(count_for(kind, &[[stored, "1.0", "/app"]], trigger, params), count, "{params}");
+    }
+}
+
+#[test]
+fn an_imported_package_matches_by_the_name_in_its_document() {
+    let document = r#"{"schema":{"version":"16.0.0"},"artifacts":[{"id":"1","name":"struts2-core",
+        "version":"2.0","type":"java-archive","purl":"pkg:maven/org.apache.struts/core@2.0"}]}"#;
+
+    let mut image = image();
+    image.sbom = kedge_sbom::read(document.as_bytes()).unwrap();
+    assert_eq!(found(&image, "packages", "denylist", "name=struts2-core").len(), 1);
 }
 
 #[test]

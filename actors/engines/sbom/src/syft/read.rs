@@ -11,7 +11,9 @@ use kedge_artifact::distro::Distro;
 use kedge_artifact::go::GoCode;
 use kedge_artifact::hash::Hash;
 use kedge_artifact::image::{Layer, Platform};
-use kedge_artifact::package::{Location, PackageDetails, PackageKind, SourcePackage};
+use kedge_artifact::package::{
+    FIELD_BYTES_MAX, Location, PackageDetails, PackageKind, SourcePackage,
+};
 use kedge_artifact::sbom::TargetKind;
 use serde::Deserialize;
 use serde_json::value::RawValue;
@@ -100,6 +102,7 @@ struct MetadataIn {
     h1_digest: Option<String>,
     main_module: Option<String>,
     pom_properties: Option<PomIn>,
+    manifest: Option<serde_json::Value>,
     digest: Option<serde_json::Value>,
     integrity: Option<serde_json::Value>,
     checksum: Option<serde_json::Value>,
@@ -109,6 +112,19 @@ struct MetadataIn {
 }
 
 impl MetadataIn {
+    /// Returns a value of a Java manifest's main section, which is a map before schema 13.
+    fn manifest_value(&self, key: &str) -> String {
+        let main = self.manifest.as_ref().and_then(|manifest| manifest.get("main"));
+
+        let pairs = main.and_then(serde_json::Value::as_array).into_iter().flatten();
+        let listed = pairs.filter(|pair| pair["key"] == key).map(|pair| &pair["value"]);
+        let mut values = listed.chain(main.and_then(|main| main.get(key)));
+
+        let text =
+            values.find_map(serde_json::Value::as_str).filter(|text| text.len() <= FIELD_BYTES_MAX);
+        text.unwrap_or_default().to_owned()
+    }
+
     /// Returns the algorithm and value of each hash. The SHA-1 of a Java archive is among its details.
     fn hashes(&self) -> Vec<(String, String)> {
         let of_pnpm = self.resolution.as_ref().and_then(|resolution| resolution.get("integrity"));
@@ -440,6 +456,9 @@ fn facts(kind: Option<PackageKind>, word: &str, name: &str, metadata: MetadataIn
         source,
         size: size.filter(|size| *size > 0),
         module: None,
+        implementation_version: metadata.manifest_value("Implementation-Version"),
+        specification_version: metadata.manifest_value("Specification-Version"),
+        keeps_name: true,
         development: metadata.pom_properties.as_ref().is_some_and(|pom| pom.scope == "test"),
         credits: Credits { hashes: metadata.hashes(), ..Credits::default() },
         details: details(word, name, metadata),

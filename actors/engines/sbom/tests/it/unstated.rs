@@ -108,3 +108,22 @@ fn trivy_lists_the_distribution_as_a_package() {
     assert_eq!(names, ["bash"]);
     assert!(sbom.problems.iter().all(|problem| problem.code != "reference_dangling"));
 }
+
+#[test]
+fn the_versions_in_a_java_manifest_are_imported() {
+    for main in [
+        r#"[{"key":"Implementation-Version","value":"5.1.4.RELEASE"}]"#,
+        r#"{"Implementation-Version":"5.1.4.RELEASE"}"#,
+    ] {
+        let syft = format!(
+            r#"{{"schema":{{"version":"16.0.0"}},"artifacts":[{{"id":"1","name":"a","version":"5.1.4",
+            "type":"java-archive","purl":"pkg:maven/a/a@5.1.4","metadata":{{"manifest":{{"main":{main}}}}}}}]}}"#
+        );
+        let sbom = read(syft.as_bytes()).unwrap();
+
+        let PackageDetails::Java { implementation_version, .. } = &sbom.packages[0].details else {
+            panic!("no archive")
+        };
+        assert_eq!(implementation_version, "5.1.4.RELEASE");
+    }
+}
