@@ -7,7 +7,7 @@ import shutil
 import time
 from typing import Any
 
-from loopback import CANARY, PUBLIC_KEY, WORK, Node, Request, Response, files_of, serve, wait_until
+from loopback import CANARY, HERE, PUBLIC_KEY, WORK, Node, Request, Response, files_of, serve, wait_until
 
 FILES = WORK / "files"
 SECRET = f"{CANARY}-secret-8731-xyz"
@@ -233,6 +233,31 @@ def a_reverted_change_cannot_be_approved(node: Node) -> None:
     print("ok: a reverted change is withdrawn")
 
 
+def prune_accounts_for_the_users_of_a_provider(node: Node) -> None:
+    node.run("user", "add", "eve@example.com", "-A", "admin", "--sso", "login")
+    node.run("user", "add", "kim@example.com", "-A", "shop", "--sso", "login")
+    assert "delete user 'eve@example.com'" in node.run("config", "apply", FILES, "--prune", "--dry-run", status=2)
+
+    directory = copy_of_files()
+    shutil.rmtree(directory / "identity-providers")
+    assert "also deletes the user 'kim@" in node.run("config", "apply", directory, "--prune", "--dry-run", status=2)
+
+    shutil.rmtree(directory / "accounts/shop")
+    assert "with it the user 'kim@" in node.run("config", "apply", directory, "--prune", status=1)
+    print("ok: --prune and single sign-on")
+
+
+def saml_signatures_are_drift(node: Node) -> None:
+    saml = {"metadata": (HERE / "saml.xml").read_text(), "console_url": "https://kedge.example.com"}
+    put(node, "/kedge/v1/identity-providers/corp", {"saml": saml, "require_signed_response": True}, validate="false")
+    node.run("config", "export", WORK / "saml")
+
+    put(node, "/kedge/v1/identity-providers/corp", {"saml": saml, "require_signed_response": False}, validate="false")
+    assert "require_signed_response" in node.run("config", "apply", WORK / "saml")
+    assert node.get("/v2/rbac-manager/saml/idps/corp", "admin")["require_signed_response"]
+    print("ok: SAML signatures")
+
+
 def the_own_password_is_rotated_last(node: Node) -> None:
     node.run("config", "apply", FILES, "--update-secrets", env={"SECRET_ADMIN_USER_ADMIN_PASSWORD": SECRET})
 
@@ -264,6 +289,8 @@ def main() -> None:
     a_dry_run_finds_what_would_fail(node)
     a_reverted_change_cannot_be_approved(node)
     files_are_read_and_kept_as_written(node)
+    prune_accounts_for_the_users_of_a_provider(node)
+    saml_signatures_are_drift(node)
 
     the_own_password_is_rotated_last(node)
     a_redirect_and_a_new_account_are_drift(node)

@@ -205,6 +205,7 @@ def account_responses() -> Json:
         return {"subscription_type": kind, "subscription_key": key, "active": is_active}
 
     source_sbom = TEMPLATE | {"distro": None, "artifacts": [artifact("npm", "only-in-source", "pkg:npm/only-in-source", [])]}
+    source_check: Json = {"policy": {"id": "all"}, "final_action": "stop", "findings": []}
     annotation = {"vulnerability_id": "CVE-2026-1", "status": "not_affected", "impact_statement": "unused", "author": "alice"}
     annotation |= {"created_at": days_ago(50), "updated_at": days_ago(40)}
     package = {"name": "snakeyaml", "version": "1.0", "type": "JAVA-JAR"}
@@ -222,6 +223,9 @@ def account_responses() -> Json:
         "/sources": {"items": [source("new", 5), source("old", 60)]},
         "/sources/new/sbom/native-json": source_sbom,
         "/sources/old/sbom/native-json": source_sbom,
+        "/sources/new": {"metadata_records": [{"uuid": "1", "branch_name": "main"}]},
+        "/sources/new/check": source_check,
+        "/sources/old/check": source_check,
         "/artifact-relationships": [relationship(image) for image in IMAGES if image.fault == "source-drift"],
         "/archives/rules": [archive_rule | {"tag_versions_newer": -1, "max_images_per_account": -1}],
         "/corrections": [{"uuid": "1", "type": "package", "match": match, "replace": [{"field_name": "cpes", "field_value": cpe}]}],
@@ -352,6 +356,32 @@ def objects_without_an_equivalent_do_not_fail(node: Node) -> None:
     print("ok: objects without an equivalent are reported")
 
 
+def a_source_is_compared_and_follows_anchore(node: Node) -> None:
+    RESPONSES["/sources/new/check"] = {"policy": {"id": "all"}, "final_action": "warn", "findings": []}
+    RESPONSES["/sources/new/sbom/native-json"] = TEMPLATE | {"distro": None, "artifacts": [EXTRA_PACKAGES["license"]]}
+    RESPONSES["/sources"]["items"][0]["last_updated"] = days_ago(0)
+
+    report = migrate(node)
+    assert report["compared_source_count"] == 2, report
+    assert "github.com/acme/shop@new" in [it["tag"] for it in report["verdicts"]], report["verdicts"]
+
+    [source] = [it["uuid"] for it in node.get("/v2/sources")["items"] if it["revision"] == "new"]
+    assert [it["package"] for it in node.get(f"/v2/sources/{source}/content/npm")["content"]] == ["pdf"]
+    assert node.get(f"/v2/sources/{source}")["metadata_records"][0]["branch_name"] == "main"
+    print("ok: sources are compared, and a new SBOM is copied")
+
+
+def a_pending_correction_is_requested_once(node: Node) -> None:
+    node.run("-A", "shop", "finding", "settings", "--require-approval")
+    replace = [{"field_name": "version", "field_value": "2.0"}]
+    RESPONSES["/corrections"].append(RESPONSES["/corrections"][0] | {"uuid": "4", "replace": replace})
+
+    migrate(node, status=1)
+    migrate(node, status=1)
+    assert node.get("/kedge/v1/waivers", status="pending")["total"] == 1
+    print("ok: a pending correction")
+
+
 def a_rule_for_all_accounts_needs_all_accounts(node: Node) -> None:
     RESPONSES["/archives/rules"].append({"rule_id": "3", "transition": "archive", "analysis_age_days": 900, "system_global": True})
 
@@ -406,6 +436,8 @@ def main() -> None:
     a_rule_for_all_accounts_needs_all_accounts(node)
     a_missing_route_deletes_no_annotation(node)
     two_spellings_of_a_tag_are_reported(node)
+    a_source_is_compared_and_follows_anchore(node)
+    a_pending_correction_is_requested_once(node)
 
 
 main()

@@ -293,6 +293,8 @@ async fn set(
         new_users: args.new_users,
         groups: args.groups,
         domains,
+        require_signed_assertions: None,
+        require_signed_response: None,
     };
     let query = ValidateQuery { validate: args.no_validate.then_some(false) };
     let previous = client.call(GetIdentityProvider { provider: args.name.clone() }).await;

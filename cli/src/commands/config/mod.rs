@@ -5,6 +5,7 @@
 //! `validate` checks the files, `plan` compares the two sides, and `apply` makes the changes.
 
 pub(crate) mod apply;
+mod dependents;
 mod difference;
 pub(crate) mod export;
 pub(crate) mod files;
@@ -26,7 +27,6 @@ use crate::output::list::{Column, ListOutput, column};
 use crate::output::table::plain;
 use crate::{Session, text};
 use clap::{Args, Subcommand};
-use kedge_api::anchore::keys::ListUserApiKeys;
 use std::collections::BTreeSet;
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
@@ -133,7 +133,7 @@ async fn apply(session: &Session, args: &ApplyArgs) -> Result<Exit, Failure> {
     let node = Node::connect(session).await?;
     let state = node.read_for(&desired).await?;
     let mut plan = plan::plan(&desired, &state, options);
-    name_deleted_keys(&node, &mut plan.changes).await?;
+    dependents::describe(&node, &desired, &mut plan.changes).await?;
 
     let mut problems = validate::problems(&node, &desired, &state).await?;
     problems.extend(validate::deletions(&desired, &plan.changes)?);
@@ -196,20 +196,6 @@ async fn apply(session: &Session, args: &ApplyArgs) -> Result<Exit, Failure> {
 
     apply::apply(session.ui, &node, own_password).await.into_result()?;
     Ok(exit)
-}
-
-/// Deleting a user also ends the pipelines that use its API keys.
-async fn name_deleted_keys(node: &Node, changes: &mut [Change]) -> Result<(), Failure> {
-    let deletions =
-        changes.iter_mut().filter(|it| it.action == Action::Delete && it.key.kind == Kind::User);
-
-    for Change { key, differences, .. } in deletions {
-        let operation =
-            ListUserApiKeys { account_name: key.account.clone(), username: key.name.clone() };
-        let keys = node.client.call(operation).await?.items;
-        differences.extend(keys.iter().map(|it| format!("also deletes the API key '{}'", it.name)));
-    }
-    Ok(())
 }
 
 /// Compares again, because a change may await approval, and a new account has a default policy.

@@ -1,7 +1,7 @@
 //! Reads the resources of a node.
 
 use super::kinds::grant::Grants;
-use super::kinds::{Kind, Settings, signer, with_settings};
+use super::kinds::{Kind, Settings, with_settings};
 use super::resource::{Key, Resource};
 use crate::Session;
 use crate::exit::{Exit, Failure};
@@ -10,6 +10,7 @@ use kedge_api::anchore::accounts::{
 };
 use kedge_api::anchore::users::GetUser;
 use kedge_api::kedge::roles::GetOwnPermissions;
+use kedge_api::kedge::waivers::{ListWaivers, ListWaiversQuery, WaiverKind, WaiverStatus};
 use kedge_client::Client;
 use std::collections::{BTreeMap, BTreeSet};
 use tokio::sync::OnceCell;
@@ -71,7 +72,11 @@ impl Node {
 
         let mut state = self.read(|name| accounts.contains(name)).await?;
         for account in self.accounts.iter().filter(|account| accounts.contains(&account.name)) {
-            state.requested.extend(signer::requested(&self.client, &account.name).await?);
+            let names =
+                pending_names(&self.client.in_account(&account.name), WaiverKind::Signer).await?;
+            state
+                .requested
+                .extend(names.iter().map(|name| Key::new(Kind::Signer, &account.name, name)));
         }
         Ok(state)
     }
@@ -90,5 +95,31 @@ impl Node {
             }
         }
         Ok(state)
+    }
+}
+
+/// Returns the names or IDs of the objects whose creation or change awaits approval.
+pub(crate) async fn pending_names(
+    client: &Client,
+    kind: WaiverKind,
+) -> Result<Vec<String>, Failure> {
+    let mut names = Vec::new();
+    loop {
+        let query = ListWaiversQuery {
+            kind: Some(kind),
+            status: Some(WaiverStatus::Pending),
+            offset: Some(names.len()),
+            ..ListWaiversQuery::default()
+        };
+        let page = client.call(ListWaivers { query }).await?;
+
+        names.extend(
+            page.waivers
+                .iter()
+                .map(|waiver| waiver.id.split_once(':').unwrap_or_default().1.to_owned()),
+        );
+        if page.waivers.is_empty() || names.len() >= page.total {
+            return Ok(names);
+        }
     }
 }

@@ -189,8 +189,9 @@ fn undeclared<'s>(desired: &[Resource], state: &'s State) -> Vec<&'s Key> {
         }
         // Users of an identity provider appear at their first login, and teams with their assets.
         Kind::User => {
-            let is_implicit =
-                spec["provider"].is_string() && spec["roles"].is_null() && spec["groups"].is_null();
+            let has_access =
+                ["administrator", "roles", "groups"].iter().any(|field| !spec[field].is_null());
+            let is_implicit = spec["provider"].is_string() && !has_access;
             key.name != ADMIN && key.name != state.caller && !is_implicit
         }
         Kind::Team => spec.as_object().is_some_and(|settings| !settings.is_empty()),

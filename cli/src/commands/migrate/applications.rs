@@ -2,6 +2,7 @@
 
 use super::Migration;
 use super::anchore::{convert, items, text, time};
+use super::journal::version_of;
 use super::records::create_once;
 use super::report::Section;
 use crate::exit::Failure;
@@ -16,8 +17,11 @@ use kedge_api::anchore::relationships::{
     AddArtifactRelationship, ArtifactRelationship, ListArtifactRelationships,
     ListRelationshipsQuery,
 };
-use kedge_api::anchore::sources::{GetSourceSbomNativeJson, ListSources, SourceManifest};
+use kedge_api::anchore::sources::{
+    GetSource, GetSourceSbomNativeJson, ListSources, SourceManifest,
+};
 use kedge_api::kedge::imports::{HistoryRequest, ImportHistory, ImportSource};
+use kedge_artifact::digest::Digest;
 use kedge_client::Request;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -25,7 +29,13 @@ use std::collections::BTreeMap;
 /// The node's ID of each source, by Anchore's.
 type SourceIds = BTreeMap<String, String>;
 
-pub(super) async fn sources(migration: &Migration<'_>) -> Result<SourceIds, Failure> {
+pub(super) struct CopiedSource {
+    pub(super) label: String,
+    pub(super) anchore_id: String,
+    pub(super) id: String,
+}
+
+pub(super) async fn sources(migration: &Migration<'_>) -> Result<Vec<CopiedSource>, Failure> {
     let present = migration.node.call(ListSources {}).await?.items;
     let present =
         present.into_iter().map(|it| ([it.host, it.repository_name, it.revision], it.uuid));
@@ -35,12 +45,15 @@ pub(super) async fn sources(migration: &Migration<'_>) -> Result<SourceIds, Fail
     let mut wanted = migration.anchore.optional_list(ListSources {}).await?;
     wanted.sort_by_key(|source| time(source, "created_at"));
 
-    let mut ids = BTreeMap::new();
+    let mut copies = Vec::new();
     for stored in wanted {
-        let source_id = text(&stored, "uuid");
         let name = ["host", "repository_name", "revision"].map(|field| text(&stored, field));
         let label = format!("{}/{}@{}", name[0], name[1], name[2]);
 
+        if stored["source_status"] == "deleting" {
+            migration.ignore(&migration.read("source", &label), "deleted");
+            continue;
+        }
         if stored["analysis_status"].as_str().is_some_and(|status| status != "analyzed") {
             migration.skip(
                 &migration.read("source", &label),
@@ -51,43 +64,87 @@ pub(super) async fn sources(migration: &Migration<'_>) -> Result<SourceIds, Fail
         }
 
         let create = async || {
-            let known = present.get(&name);
-            let id = match known {
-                Some(id) => id.clone(),
-                None => import_source(migration, &source_id, name.clone()).await?,
-            };
-            ids.insert(source_id.clone(), id.clone());
-
-            // Anchore also changes `last_updated` for reasons other than an upload.
-            let key = format!("dates {} {id}", migration.account);
-            if migration.journal.version(&key).is_none() {
-                let added_at = time(&stored, "created_at");
-                let body = HistoryRequest {
-                    asset: id,
-                    added_at,
-                    analyzed_at: added_at,
-                    ..HistoryRequest::default()
-                };
-                migration.node.send(ImportHistory { body }).await?;
-                migration.journal.record(&key, "copied")?;
-            }
-            Ok(known.is_none())
+            let (id, is_new) = copy_source(migration, &stored, present.get(&name)).await?;
+            copies.push(CopiedSource {
+                label: label.clone(),
+                anchore_id: text(&stored, "uuid"),
+                id,
+            });
+            Ok(is_new)
         };
         migration.create("source", &label, create).await?;
     }
-    Ok(ids)
+    Ok(copies)
+}
+
+/// Returns the node's ID of the source, and whether its SBOM was imported now.
+async fn copy_source(
+    migration: &Migration<'_>,
+    stored: &Value,
+    known: Option<&String>,
+) -> Result<(String, bool), Failure> {
+    let Migration { account, anchore, journal, node, .. } = migration;
+    let key = |fact: &str, id: &str| format!("{fact} {account} {id}");
+
+    let last_updated = version_of(&stored["last_updated"]);
+    if let Some(id) = known.filter(|id| journal.has(&key("update", id), &last_updated)) {
+        return Ok((id.clone(), false));
+    }
+
+    // Anchore also changes `last_updated` for reasons other than an upload. A source that no run has copied stays.
+    let sbom = anchore.bytes(GetSourceSbomNativeJson { source_id: text(stored, "uuid") }).await?;
+    let content = Digest::of(&sbom).to_string();
+    let unchanged =
+        known.filter(|id| journal.version(&key("sbom", id)).is_none_or(|copied| copied == content));
+
+    let id = match unchanged {
+        Some(id) => id.clone(),
+        None => {
+            let id = import_source(migration, stored, sbom).await?;
+            journal.forget(&key("dates", &id))?;
+            journal.record(&key("sbom", &id), &content)?;
+            id
+        }
+    };
+
+    if journal.version(&key("dates", &id)).is_none() {
+        let added_at = time(stored, "created_at");
+        let body = HistoryRequest {
+            asset: id.clone(),
+            added_at,
+            analyzed_at: added_at,
+            ..HistoryRequest::default()
+        };
+        node.send(ImportHistory { body }).await?;
+        journal.record(&key("dates", &id), "copied")?;
+    }
+
+    journal.record(&key("update", &id), &last_updated)?;
+    Ok((id, unchanged.is_none()))
 }
 
 async fn import_source(
     migration: &Migration<'_>,
-    id: &str,
-    name: [String; 3],
+    stored: &Value,
+    sbom: Vec<u8>,
 ) -> Result<String, Failure> {
-    let [host, repository_name, revision] = name;
-    let request =
-        SourceImportMetadata { host, repository_name, revision, ..SourceImportMetadata::default() };
-    let sbom =
-        migration.anchore.bytes(GetSourceSbomNativeJson { source_id: id.to_owned() }).await?;
+    // The branch decides which revisions are current.
+    let manifest = migration
+        .anchore
+        .optional(GetSource { source_id: text(stored, "uuid") })
+        .await?
+        .unwrap_or_default();
+    let of_build = |field: &str| manifest["metadata_records"][0][field].as_str().map(str::to_owned);
+
+    let request = SourceImportMetadata {
+        host: text(stored, "host"),
+        repository_name: text(stored, "repository_name"),
+        revision: text(stored, "revision"),
+        branch_name: of_build("branch_name"),
+        change_author: of_build("change_author"),
+        ci_workflow_name: of_build("ci_workflow_name"),
+        ..SourceImportMetadata::default()
+    };
 
     let mut parts = Parts::new()?;
     parts.put("request", Some(serde_json::to_vec(&request).map_err(Failure::error)?));

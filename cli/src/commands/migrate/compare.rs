@@ -1,20 +1,22 @@
-//! Evaluates each copied image in Anchore and in kedge, and explains the differences.
+//! Evaluates each copied image and source in Anchore and in kedge, and explains the differences.
 
 use super::Migration;
 use super::anchore::{items, text};
+use super::applications::CopiedSource;
 use super::images::{LOGGED_EVERY, Row};
-use super::report::Difference;
+use super::report::{Difference, Report};
 use crate::exit::Failure;
 use crate::limits::NAMES_SHOWN;
 use crate::text::count;
 use futures::{StreamExt, TryStreamExt, stream};
 use kedge_api::anchore::checks::{CheckQuery, GetImagePolicyCheckByDigest};
+use kedge_api::anchore::sources::{CheckSourceQuery, GetSourcePolicyCheck};
 use kedge_api::anchore::vulnerabilities::{
     GetImageVulnerabilitiesByDigest, NOT_CHECKED, VulnerabilitiesQuery,
 };
 use kedge_api::operation::Operation;
 use kedge_artifact::enrichment::KEV_MISSING;
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -106,12 +108,58 @@ async fn compare_image(
     report.verdicts.extend(verdict.map(|(summary, reasons)| difference(summary, reasons)));
     report.findings.extend(findings.map(|(summary, reasons)| difference(summary, reasons)));
 
-    for gap in items(&ours["evaluations"][0]["kedge_not_checked"]) {
+    add_gaps(&mut report, &tagged.tag, &ours);
+    Ok(())
+}
+
+fn add_gaps(report: &mut Report, name: &str, check: &Value) {
+    for gap in items(&check["evaluations"][0]["kedge_not_checked"]) {
         let entry = report.not_checked.entry(text(gap, "code")).or_default();
         entry.tag_count += 1;
-        entry.example = format!("{}: {}", tagged.tag, text(gap, "message"));
+        entry.example = format!("{name}: {}", text(gap, "message"));
     }
+}
+
+pub(super) async fn compare_sources(
+    migration: &Migration<'_>,
+    sources: &[CopiedSource],
+) -> Result<(), Failure> {
+    let comparisons = stream::iter(sources).map(async |source| {
+        let result = compare_source(migration, source).await;
+        migration.attempt(&format!("the comparison of {}", source.label), result).map(drop)
+    });
+    comparisons.buffer_unordered(migration.jobs).try_collect().await
+}
+
+async fn compare_source(migration: &Migration<'_>, source: &CopiedSource) -> Result<(), Failure> {
+    let check = |id: &str| GetSourcePolicyCheck {
+        source_id: id.to_owned(),
+        query: CheckSourceQuery::default(),
+    };
+    let theirs = as_image_check(migration.anchore.get(check(&source.anchore_id)).await?);
+    let ours =
+        as_image_check(migration.node.json(&migration.node.bytes(check(&source.id)).await?)?);
+
+    let difference = verdict_difference(&theirs, &ours)?.map(|(summary, reasons)| Difference {
+        account: migration.account.to_owned(),
+        tag: source.label.clone(),
+        digest: String::new(),
+        summary,
+        reasons,
+    });
+
+    let mut report = migration.report.borrow_mut();
+    report.compared_source_count += 1;
+    report.verdicts.extend(difference);
+    add_gaps(&mut report, &source.label, &ours);
     Ok(())
+}
+
+fn as_image_check(check: Value) -> Value {
+    let mut evaluation = check.as_object().cloned().unwrap_or_default();
+    evaluation.insert("details".to_owned(), json!({"findings": check["findings"]}));
+
+    json!({"policy_id": check["policy"]["id"], "evaluations": [evaluation]})
 }
 
 /// Returns a summary and the reasons, if the final actions differ.
@@ -261,7 +309,6 @@ fn listed(names: &[String]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use serde_json::json;
 
     #[test]
     fn a_finding_is_the_same_under_another_id() {

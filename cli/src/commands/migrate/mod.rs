@@ -164,12 +164,14 @@ impl Migration<'_> {
 
         let sources =
             self.attempt("the sources", applications::sources(self).await)?.unwrap_or_default();
-        self.attempt("the applications", applications::copy(self, &sources).await)?;
-        self.attempt("the relationships", applications::relationships(self, &sources).await)?;
+        let ids =
+            sources.iter().map(|source| (source.anchore_id.clone(), source.id.clone())).collect();
+        self.attempt("the applications", applications::copy(self, &ids).await)?;
+        self.attempt("the relationships", applications::relationships(self, &ids).await)?;
         self.attempt("the subscriptions", records::subscriptions(self).await)?;
 
         self.attempt("the comparison", compare::compare(self, &tags).await)?;
-        Ok(())
+        compare::compare_sources(self, &sources).await
     }
 }
 

@@ -3,6 +3,7 @@
 use super::anchore::{convert, stored_tag, text};
 use super::report::Section;
 use super::{Migration, NO_EQUIVALENT};
+use crate::commands::config::node::pending_names;
 use crate::commands::inventory::watch::SUBSCRIPTION_TYPE as INVENTORY;
 use crate::exit::Failure;
 use kedge_api::anchore::archives::{
@@ -10,13 +11,14 @@ use kedge_api::anchore::archives::{
     ListArchiveRulesQuery,
 };
 use kedge_api::anchore::corrections::{
-    AddCorrection, Correction, CorrectionsQuery, GetCorrections,
+    AddCorrection, Correction, CorrectionsQuery, GetCorrectionByUuid, GetCorrections,
 };
 use kedge_api::anchore::subscriptions::{
     AddSubscription, ListSubscriptions, ListSubscriptionsQuery, Subscription, SubscriptionRequest,
     SubscriptionUpdate, UpdateSubscription,
 };
 use kedge_api::kedge::running::GetRunningAnalysis;
+use kedge_api::kedge::waivers::WaiverKind;
 use kedge_client::Error;
 use kedge_sbom::correct::is_replaceable;
 use serde_json::{Value, json};
@@ -94,9 +96,14 @@ pub(super) async fn corrections(migration: &Migration<'_>) -> Result<(), Failure
 
     let wanted = migration.anchore.optional_list(operation()).await?;
 
-    let is_present = |body: &Correction| {
-        present.iter().any(|it| it.matches == body.matches && it.replace == body.replace)
-    };
+    let mut pending = Vec::new();
+    for uuid in pending_names(&migration.node, WaiverKind::Correction).await? {
+        pending.push(migration.node.call(GetCorrectionByUuid { uuid }).await?);
+    }
+
+    let is_equal =
+        |a: &Correction, b: &Correction| a.matches == b.matches && a.replace == b.replace;
+    let is_present = |body: &Correction| present.iter().any(|it| is_equal(it, body));
     let has_equal = wanted
         .iter()
         .map(|it| (text(it, "uuid"), correction(it).is_ok_and(|(body, _)| is_present(&body))));
@@ -114,13 +121,11 @@ pub(super) async fn corrections(migration: &Migration<'_>) -> Result<(), Failure
                 return Ok(false);
             }
 
-            match migration
-                .node
-                .call(AddCorrection { body })
-                .await
-                .map_err(rejection)?
-                .kedge_pending_approval
-            {
+            let requested = match pending.iter().find(|it| is_equal(it, &body)) {
+                Some(earlier) => earlier.clone(),
+                None => migration.node.call(AddCorrection { body }).await.map_err(rejection)?,
+            };
+            match requested.kedge_pending_approval {
                 Some(waiver) => Err(Failure::error(format!("it awaits approval as {waiver}"))),
                 None => Ok(true),
             }

@@ -31,6 +31,7 @@ pub(super) struct Report {
     pub(super) failed: Vec<String>,
     /// The number of tags whose verdicts were compared.
     pub(super) compared_count: usize,
+    pub(super) compared_source_count: usize,
     pub(super) verdicts: Vec<Difference>,
     pub(super) findings: Vec<Difference>,
     /// The gaps in kedge's verdicts, by code.
@@ -181,9 +182,14 @@ impl Report {
             gaps.map(|line| vec![line]),
         );
 
-        if self.compared_count > 0 {
-            let equal_count = self.compared_count - self.verdicts.len();
-            let compared = count(self.compared_count, "compared tag");
+        let total = self.compared_count + self.compared_source_count;
+        if total > 0 {
+            let equal_count = total - self.verdicts.len();
+            let compared = if self.compared_source_count == 0 {
+                count(total, "compared tag")
+            } else {
+                format!("{total} compared tags and sources")
+            };
             let different = count(self.findings.len(), "image");
             let _ = writeln!(
                 text,

@@ -182,6 +182,8 @@ impl CommonChanges {
             new_users: self.new_users.or(provider.new_users).filter(|_| !self.no_new_users),
             groups,
             domains: self.any_domain.then(Vec::new).or(self.domains),
+            require_signed_assertions: None,
+            require_signed_response: None,
         })
     }
 }

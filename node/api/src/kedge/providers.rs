@@ -208,6 +208,12 @@ pub struct IdentityProviderRequest {
     /// domain of a verified email address. Unchanged if omitted. An empty list allows all users.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub domains: Option<Vec<String>>,
+    /// For SAML: whether the assertion must be signed. Unchanged if omitted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub require_signed_assertions: Option<bool>,
+    /// For SAML: whether the response must be signed. Unchanged if omitted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub require_signed_response: Option<bool>,
 }
 
 /// An identity provider.
@@ -242,6 +248,12 @@ pub struct IdentityProvider {
     /// Domains whose users may log in. Omitted if all users may log in.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub domains: Vec<String>,
+    /// For SAML: whether the assertion must be signed. Omitted if false.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub require_signed_assertions: bool,
+    /// For SAML: whether the response must be signed. Omitted if false.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub require_signed_response: bool,
     /// Problems in the settings that do not prevent logins.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,

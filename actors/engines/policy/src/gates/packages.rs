@@ -189,15 +189,26 @@ pub(super) fn scheme(kind: PackageKind) -> Scheme {
 }
 
 /// Returns true if the package has this version. `1.36.1` also matches distribution builds such as
-/// `1.36.1-r5` and `1.36.1-2.el9`.
+/// `1.36.1-r5` and `1.36.1-2.el9`. Go's prefixes are optional.
 fn has_version(package: &Package, wanted: &str) -> bool {
+    if package.kind == PackageKind::Go {
+        return go_version(&package.version) == go_version(wanted);
+    }
+
     let has_release = matches!(package.kind, PackageKind::Apk | PackageKind::Rpm);
     let bare = package.version.rsplit_once('-').filter(|_| has_release);
     package.version == wanted || bare.is_some_and(|(version, _)| version == wanted)
 }
 
+fn go_version(text: &str) -> &str {
+    text.strip_prefix("go").or_else(|| text.strip_prefix('v')).unwrap_or(text)
+}
+
 /// Compares the package's version with `wanted`.
 fn compare(package: &Package, wanted: &str) -> Result<Ordering, CannotEvaluate> {
+    let wanted =
+        wanted.strip_prefix("go").filter(|_| package.kind == PackageKind::Go).unwrap_or(wanted);
+
     scheme(package.kind).compare(&package.version, wanted).map_err(|error| {
         let name = &package.name;
         CannotEvaluate(format!("cannot compare versions of {name}: {error}"))

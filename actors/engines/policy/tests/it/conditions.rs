@@ -81,6 +81,22 @@ fn a_name_matches_in_every_spelling_that_its_registry_accepts() {
 }
 
 #[test]
+fn a_go_version_matches_with_any_prefix() {
+    for (trigger, params, count) in [
+        ("denylist", "name=stdlib;version=go1.22.3", 1),
+        ("denylist", "name=stdlib;version=v1.22.3", 1),
+        ("required_package", "name=stdlib;version=go1.21.0;version_match_type=minimum", 0),
+        ("required_package", "name=stdlib;version=go1.23.0;version_match_type=minimum", 1),
+    ] {
+        assert_eq!(
+            count_for(PackageKind::Go, &[["stdlib", "1.22.3", "/app"]], trigger, params),
+            count,
+            "{params}"
+        );
+    }
+}
+
+#[test]
 fn an_imported_package_matches_by_the_name_in_its_document() {
     let document = r#"{"schema":{"version":"16.0.0"},"artifacts":[{"id":"1","name":"struts2-core",
         "version":"2.0","type":"java-archive","purl":"pkg:maven/org.apache.struts/core@2.0"}]}"#;

@@ -412,6 +412,12 @@ fn package_entry(artifact: ArtifactIn, gathered: &mut DocumentBuilder) -> Packag
     let origin = [&mut metadata.maintainer, &mut metadata.author, &mut metadata.vendor]
         .into_iter()
         .find_map(|text| text.take().filter(|text| !text.is_empty()));
+
+    // Anchore lists the vendor as the origin of an archive without a POM, and corrections select by it.
+    let vendors =
+        ["Specification-Vendor", "Implementation-Vendor"].map(|key| metadata.manifest_value(key));
+    let origin = origin.or_else(|| vendors.into_iter().find(|vendor| !vendor.is_empty()));
+
     PackageEntry {
         id: artifact.id,
         facts: facts(kind, &artifact.kind, &artifact.name, metadata),

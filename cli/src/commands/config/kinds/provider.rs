@@ -26,6 +26,8 @@ pub(crate) struct IdentityProvider {
     new_users: String,
     groups: Vec<ProviderGroup>,
     domains: Vec<String>,
+    require_signed_assertions: bool,
+    require_signed_response: bool,
 }
 
 impl Settings for IdentityProvider {
@@ -48,6 +50,8 @@ impl Settings for IdentityProvider {
                 new_users,
                 mut groups,
                 domains,
+                require_signed_assertions,
+                require_signed_response,
                 redirect_url: _,
                 warnings: _,
                 created_at: _,
@@ -64,8 +68,18 @@ impl Settings for IdentityProvider {
             }
 
             let new_users = new_users.unwrap_or_default();
-            let mut settings =
-                Self { label, open_id, ldap, saml, certificates, new_users, groups, domains };
+            let mut settings = Self {
+                label,
+                open_id,
+                ldap,
+                saml,
+                certificates,
+                new_users,
+                groups,
+                domains,
+                require_signed_assertions,
+                require_signed_response,
+            };
             settings.omit_defaults(&name);
 
             let resource = Resource::new("", &name, &settings);
@@ -87,6 +101,11 @@ impl Settings for IdentityProvider {
         let body = IdentityProviderRequest {
             label: self.label,
             domains: self.open_id.is_some().then_some(self.domains),
+            require_signed_assertions: self
+                .saml
+                .is_some()
+                .then_some(self.require_signed_assertions),
+            require_signed_response: self.saml.is_some().then_some(self.require_signed_response),
             open_id: self.open_id,
             ldap: self.ldap,
             saml: self.saml,

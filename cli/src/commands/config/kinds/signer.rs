@@ -5,7 +5,6 @@ use crate::commands::config::node::Node;
 use crate::commands::config::resource::{Key, Resource};
 use crate::exit::Failure;
 use kedge_api::kedge::signatures::{DeleteSigner, ListSigners, PutSigner, SignerSettings};
-use kedge_api::kedge::waivers::{ListWaivers, ListWaiversQuery, WaiverKind, WaiverStatus};
 use kedge_artifact::attestation;
 use kedge_client::Client;
 use serde::{Deserialize, Serialize};
@@ -40,28 +39,5 @@ impl Settings for Signer {
 
         self.0 = signer.into();
         Ok(())
-    }
-}
-
-/// Returns the signers of an account whose creation or change awaits approval.
-pub(crate) async fn requested(client: &Client, account: &str) -> Result<Vec<Key>, Failure> {
-    let client = client.in_account(account);
-
-    let mut keys = Vec::new();
-    loop {
-        let query = ListWaiversQuery {
-            kind: Some(WaiverKind::Signer),
-            status: Some(WaiverStatus::Pending),
-            offset: Some(keys.len()),
-            ..ListWaiversQuery::default()
-        };
-        let page = client.call(ListWaivers { query }).await?;
-
-        let names =
-            page.waivers.iter().map(|waiver| waiver.id.split_once(':').unwrap_or_default().1);
-        keys.extend(names.map(|name| Key::new(Kind::Signer, account, name)));
-        if page.waivers.is_empty() || keys.len() >= page.total {
-            return Ok(keys);
-        }
     }
 }

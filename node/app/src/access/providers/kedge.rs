@@ -157,6 +157,7 @@ fn to_api(cx: &Context, provider: Provider) -> Result<IdentityProvider, AppError
         }
         Protocol::Ldap(_) | Protocol::Saml(_) => Vec::new(),
     };
+    let required = providers::required_signatures(cx, &provider.name)?;
     let warnings = warnings(&provider, &domains);
     let mut groups = Vec::with_capacity(provider.groups.len());
     for mapping in provider.groups {
@@ -179,6 +180,8 @@ fn to_api(cx: &Context, provider: Provider) -> Result<IdentityProvider, AppError
         new_users: provider.new_users.map(|account| account.0),
         groups,
         domains,
+        require_signed_assertions: required.assertion,
+        require_signed_response: required.response,
         warnings,
         created_at: provider.created_at,
         last_updated: provider.last_updated,
@@ -219,7 +222,16 @@ async fn put_identity_provider(
         new_users,
         groups,
         domains,
+        require_signed_assertions,
+        require_signed_response,
     } = body;
+    if saml.is_none() && [require_signed_assertions, require_signed_response].contains(&Some(true))
+    {
+        return Err(AppError::invalid(
+            "only a SAML provider can require signatures; omit these fields",
+        ));
+    }
+
     let groups =
         groups.into_iter().map(|ProviderGroup { group, provider_group }| (group, provider_group));
     let input = ProviderInput {
@@ -231,8 +243,8 @@ async fn put_identity_provider(
         new_users: new_users.filter(|account| !account.is_empty()),
         groups: groups.collect(),
         domains,
-        requires_signed_assertion: None,
-        requires_signed_response: None,
+        requires_signed_assertion: require_signed_assertions,
+        requires_signed_response: require_signed_response,
     };
     let validate = validate.unwrap_or(true);
     to_api(cx, providers::put_provider(cx, caller, input, validate).await?)

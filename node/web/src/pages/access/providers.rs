@@ -92,6 +92,8 @@ pub(crate) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
         new_users: form.optional("new_users"),
         groups: groups(form.exact("groups"))?,
         domains,
+        require_signed_assertions: None,
+        require_signed_response: None,
     };
     let query = ValidateQuery::default();
     visit.client.send(PutIdentityProvider { provider, query, body }).await?;
