@@ -205,7 +205,7 @@ def account_responses() -> Json:
         return {"subscription_type": kind, "subscription_key": key, "active": is_active}
 
     source_sbom = TEMPLATE | {"distro": None, "artifacts": [artifact("npm", "only-in-source", "pkg:npm/only-in-source", [])]}
-    source_check: Json = {"policy": {"id": "all"}, "final_action": "stop", "findings": []}
+    source_check: Json = {"policy": {"id": "all"}, "final_action": "go", "findings": []}
     annotation = {"vulnerability_id": "CVE-2026-1", "status": "not_affected", "impact_statement": "unused", "author": "alice"}
     annotation |= {"created_at": days_ago(50), "updated_at": days_ago(40)}
     package = {"name": "snakeyaml", "version": "1.0", "type": "JAVA-JAR"}
