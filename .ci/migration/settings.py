@@ -71,6 +71,11 @@ def every_setting_is_drift(node: Node) -> None:
             is_drift(node, name)
             count += 1
 
+    for change in ({"preset": "bod-26-04"}, {"rules": [{"exposure": "internal", "cluster": "*"}]}):
+        put(node, "/kedge/v1/exposure-settings", node.get("/kedge/v1/exposure-settings", "admin") | change)
+        is_drift(node, str(change))
+        count += 1
+
     options = node.get("/kedge/v1/admission/prod", "admin")["registration"]
     for name in ("fail_open", "exempt", "timeout_seconds", "mutating"):
         put(node, "/kedge/v1/admission/prod/registration", options | {name: other_value(options[name])})

@@ -359,6 +359,12 @@ keyspaces! {
     UnusedTags = 0xf6, Account;
     /// The names that OS packages have had, by (account, lineage, name).
     PackageNames = 0xf7, Account;
+    /// Exposure rules and the preset of remediation targets, by (account).
+    ExposureSettings = 0xf8, Account;
+    /// The exposure of images that workloads use, by (account, digest).
+    ExposureMarks = 0xf9, Account;
+    /// Repositories whose exposure was announced, by (account, name).
+    AnnouncedRepositories = 0xfa, Account;
 }
 
 /// Builds a key component by component.

@@ -46,7 +46,7 @@ pub(super) struct CachedFindings {
 }
 
 impl Stored for CachedFindings {
-    const VERSION: u8 = 3;
+    const VERSION: u8 = 4;
     const NAME: &'static str = "findings for previews";
 }
 
@@ -138,6 +138,7 @@ fn finding(finding: &Finding) -> Finding {
         published: finding.published,
         epss: finding.epss,
         kev: finding.kev.clone(),
+        ssvc: finding.ssvc,
         risk: finding.risk,
         why: MatchEvidence {
             rule: finding.why.rule,

@@ -14,12 +14,13 @@ use kedge_artifact::package::Package;
 use kedge_artifact::time::Timestamp;
 use kedge_assess::Name;
 use kedge_model::asset::StoredAsset;
+use kedge_model::deadline::{Deadline, DueFacts, Schedule};
+use kedge_model::exposure::Exposure;
 use kedge_model::first_seen::{FindingKey, PackageName, PackageNames, Seconds};
 use kedge_model::image::Image;
-use kedge_model::triage::Targets;
 use kedge_policy::facts::FindingHistory;
 use kedge_state::row::StateError;
-use kedge_state::{first_seen, image, listing, triage};
+use kedge_state::{exposure, first_seen, image, listing};
 use kedge_storage::kv::View;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,7 +29,8 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(super) struct RepositoryHistory {
     /// The earliest time in any of the asset's repositories.
     first_seen: BTreeMap<FindingKey, Seconds>,
-    targets: Targets,
+    schedule: Schedule,
+    exposure: Exposure,
     /// When the asset was added, if its findings are not being recorded. Otherwise a finding
     /// without a sighting is new.
     untracked_since: Option<Timestamp>,
@@ -61,9 +63,16 @@ impl RepositoryHistory {
         let listed = listing::with_current_tags(view, brief.into_iter().collect())?;
         is_tracked &= listed.iter().all(|listed| !listed.tags.is_empty());
         let is_new = asset.added_at() > now.plus_ms(-NEW_REPOSITORY_MS);
+
+        let assessment = match exposure::mark(view, account, &asset.digest())? {
+            Some(mark) => mark.assessment,
+            None => exposure::settings(view, account)?
+                .assess_unmarked(repositories.iter().map(String::as_str)),
+        };
         Ok(Self {
             first_seen: earliest,
-            targets: triage::settings(view, account)?.targets,
+            schedule: exposure::schedule(view, account)?,
+            exposure: assessment.exposure,
             untracked_since: (!is_tracked && !is_new).then_some(asset.added_at()),
             package_names: PackageNames::default(),
             installed: BTreeSet::new(),
@@ -111,9 +120,34 @@ impl RepositoryHistory {
     /// Returns the line that represents this history in a verdict key. If a release changes the
     /// bytes, the cost is one re-evaluation.
     pub(super) fn key_line(&self) -> String {
-        let all = (self.first_seen.iter().collect::<Vec<_>>(), self.targets, self.untracked_since);
-        let bytes = serde_json::to_vec(&all).expect("numbers always serialize");
-        format!("history {}\n", Digest::of(&bytes))
+        let first_seen: Vec<_> = self.first_seen.iter().collect();
+        let bytes = match self.schedule {
+            Schedule::BySeverity(targets) => {
+                serde_json::to_vec(&(first_seen, targets, self.untracked_since))
+            }
+            Schedule::Bod2604 => {
+                serde_json::to_vec(&(first_seen, self.exposure, self.untracked_since))
+            }
+        };
+        format!("history {}\n", Digest::of(&bytes.expect("numbers always serialize")))
+    }
+
+    fn deadline(&self, finding: &Finding) -> Option<Deadline> {
+        let is_attacked = finding.kev.is_some() || finding.is_malware();
+        let is_unrated = finding.severity == SeverityRank::Unknown;
+
+        self.schedule.deadline(&DueFacts {
+            severity: if is_attacked && is_unrated {
+                SeverityRank::Critical
+            } else {
+                finding.severity
+            },
+            is_exploited: finding.kev.is_some(),
+            is_malicious: finding.is_malware(),
+            exposure: self.exposure,
+            ssvc: finding.ssvc,
+            listed_at: finding.kev.as_ref().map(|kev| kev.added),
+        })
     }
 }
 
@@ -170,14 +204,14 @@ impl FindingHistory for RepositoryHistory {
     }
 
     fn target_days(&self, finding: &Finding) -> Option<u32> {
-        let is_attacked = finding.kev.is_some() || finding.is_malware();
-        let is_unrated = finding.severity == SeverityRank::Unknown;
-        let severity =
-            if is_attacked && is_unrated { SeverityRank::Critical } else { finding.severity };
-        self.targets.days(severity, is_attacked)
+        self.deadline(finding).map(|deadline| deadline.days)
+    }
+
+    fn latest_start(&self, finding: &Finding) -> Option<Timestamp> {
+        self.deadline(finding)?.latest_start
     }
 
     fn has_exploited_target(&self) -> bool {
-        self.targets.exploited.is_some()
+        self.schedule.needs_kev()
     }
 }

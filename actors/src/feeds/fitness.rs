@@ -112,6 +112,7 @@ mod tests {
                 summary: String::new(),
                 details: String::new(),
                 cwes: Vec::new(),
+                ssvc: kedge_artifact::advisory::Ssvc::default(),
                 references: Vec::new(),
                 severities: Vec::new(),
             });

@@ -1,6 +1,6 @@
 //! Keeps the replicated marks equal to the assets in use.
 
-use super::{AssetsInUse, recent_since};
+use super::{AssetsInUse, exposure, recent_since};
 use crate::runtime::fault::Fault;
 use crate::runtime::shared::{Shared, blocking};
 use kedge_artifact::digest::Digest;
@@ -23,7 +23,8 @@ pub(crate) async fn update_marks(shared: &Shared, account: &AccountName) -> Resu
     let handle = shared.handle.clone();
     let owner = account.clone();
     let stored = blocking(move || Ok(handle.read(|view| usage::marks(view, &owner)))).await??;
-    let (changed, unused) = differences(stored, &AssetsInUse::read(shared, account).await?);
+    let in_use = AssetsInUse::read(shared, account).await?;
+    let (changed, unused) = differences(stored, &in_use);
 
     // Add before removing, so that a rollout never leaves a workload without an image in use.
     store(shared, account, &changed).await?;
@@ -32,6 +33,7 @@ pub(crate) async fn update_marks(shared: &Shared, account: &AccountName) -> Resu
         shared.propose(change.into()).await?;
     }
 
+    exposure::update_marks(shared, account, &in_use).await?;
     forget_old_admissions(shared, account).await?;
     Ok((changed.len() + unused.len()) as u64)
 }

@@ -3,16 +3,19 @@
 //!
 //! [`AssetsInUse::read`] is the only place that decides this. `workloads` has the evidence of agents,
 //! and `releases` that of users and webhooks. `marks` stores the result in the replicated state, from which lists
-//! and alerts read it, and `names` tells them under which names an image is used. See
+//! and alerts read it, and `names` tells them under which names an image is used. `exposure` marks
+//! whether the internet can reach it. See
 //! `docs/decisions/054-assets-in-use.md`.
 
 mod admitted;
+mod exposure;
 mod marks;
 mod names;
 mod releases;
 mod workloads;
 
 pub use admitted::AdmittedImage;
+pub use exposure::repository_of;
 pub(crate) use marks::{mark_replaced_images, update_marks};
 pub(crate) use names::NameReader;
 pub(crate) use releases::repositories_of_missing_releases;
@@ -26,15 +29,17 @@ use crate::runtime::running_references::References;
 use crate::runtime::shared::{Shared, blocking};
 use kedge_artifact::digest::Digest;
 use kedge_artifact::time::Timestamp;
+use kedge_model::exposure::Mark;
 use kedge_model::tokens::AccountName;
 use kedge_model::usage::UseReason;
 use kedge_state::row::StateError;
 use kedge_storage::keyspaces::Keyspace;
 use kedge_storage::kv::View;
 use std::collections::{BTreeSet, HashMap};
+use std::sync::Arc;
 
 /// The rows that the result and its marks depend on.
-pub(crate) const INPUTS: [Keyspace; 12] = [
+pub(crate) const INPUTS: [Keyspace; 13] = [
     Keyspace::Images,
     Keyspace::Tags,
     Keyspace::Sources,
@@ -47,6 +52,7 @@ pub(crate) const INPUTS: [Keyspace; 12] = [
     Keyspace::Pins,
     Keyspace::LastAdmissions,
     Keyspace::UseMarks,
+    Keyspace::ExposureSettings,
 ];
 
 /// The images, sources and SBOMs of an account that are in use.
@@ -55,6 +61,8 @@ pub struct AssetsInUse {
     reasons: HashMap<Digest, BTreeSet<UseReason>>,
     /// The references by which workloads use each image.
     references: References,
+    /// The exposure of each image that a workload runs or declares.
+    exposures: Arc<HashMap<Digest, Mark>>,
     /// Set if an agent's report is lost, so that further images may be in use.
     lost_report: Option<Fault>,
 }

@@ -1,6 +1,6 @@
 //! The images that workloads use, according to the reports of agents.
 
-use super::AssetsInUse;
+use super::{AssetsInUse, exposure};
 use crate::archives::running::Container;
 use crate::limits::{INVENTORY_CURRENT_MS, REPORTS_CACHED_MAX, RUNNING_ACCOUNTS_CACHED_MAX};
 use crate::runtime::fault::Fault;
@@ -11,6 +11,7 @@ use kedge_artifact::image::Platform;
 use kedge_artifact::reference::Reference;
 use kedge_artifact::time::Timestamp;
 use kedge_cluster::ReadSet;
+use kedge_model::exposure::{Assessment, Place, Routing, Settings};
 use kedge_model::inventory::Inventory;
 use kedge_model::tokens::AccountName;
 use kedge_model::usage::UseReason;
@@ -31,6 +32,7 @@ struct Report {
     containers: HashSet<Container>,
     declared: HashSet<Container>,
     ended: Vec<EndedImage>,
+    routing: Option<Routing>,
 }
 
 #[derive(Default, Deserialize)]
@@ -81,6 +83,8 @@ struct ResolvedReports {
 /// A report at one time. Equal values have the same images in use.
 struct DatedReport {
     report: Arc<Report>,
+    cluster: String,
+    namespace: String,
     recency: Recency,
     /// The number of ended images that still count.
     recent_count: usize,
@@ -89,21 +93,37 @@ struct DatedReport {
 impl DatedReport {
     fn new(report: Arc<Report>, recency: Recency, since: Timestamp) -> Self {
         let recent_count = report.ended.iter().filter(|ended| ended.last_seen >= since).count();
-        Self { report, recency, recent_count }
+        Self { report, cluster: String::new(), namespace: String::new(), recency, recent_count }
+    }
+
+    fn assess(&self, settings: &Settings, reference: &str) -> Assessment {
+        let place = Place {
+            cluster: &self.cluster,
+            namespace: &self.namespace,
+            routing: self.report.routing.as_ref(),
+            is_current: self.recency == Recency::Current,
+        };
+
+        let repository = exposure::repository_of(reference);
+        settings.assess(&place, &repository, |route| route.images.contains(reference))
     }
 }
 
 impl PartialEq for DatedReport {
     fn eq(&self, other: &Self) -> bool {
-        let Self { report, recency, recent_count } = self;
+        let Self { report, cluster, namespace, recency, recent_count } = self;
         Arc::ptr_eq(report, &other.report)
+            && (cluster, namespace) == (&other.cluster, &other.namespace)
             && *recency == other.recency
             && *recent_count == other.recent_count
     }
 }
 
 /// Each distinct image with the platform of the nodes that can run it, if that is known.
-type ReportedImages = HashMap<(Container, Option<Platform>), UseReason>;
+type ReportedImages = HashMap<(Container, Option<Platform>), ReportedUse>;
+
+/// The first reason, and the worst exposure unless the image has only run earlier.
+type ReportedUse = (UseReason, Option<Assessment>);
 
 /// The state of the last report of a namespace.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -237,7 +257,11 @@ async fn read_clusters(
             }
 
             match load(shared, part.document).await {
-                Ok(report) => reports.push(DatedReport::new(report, recency, since)),
+                Ok(report) => reports.push(DatedReport {
+                    cluster: part.cluster.clone(),
+                    namespace: part.namespace.clone(),
+                    ..DatedReport::new(report, recency, since)
+                }),
                 Err(error) if error.is_lost_document() => lost_report = Some(error),
                 Err(error) => return Err(error),
             }
@@ -247,7 +271,12 @@ async fn read_clusters(
     Ok((clusters, lost_report))
 }
 
-fn add_cluster(images: &mut ReportedImages, reports: &[DatedReport], since: Timestamp) {
+fn add_cluster(
+    images: &mut ReportedImages,
+    reports: &[DatedReport],
+    settings: &Settings,
+    since: Timestamp,
+) {
     // A pod can move to any node.
     let known = reports.iter().flat_map(|dated| &dated.report.platforms);
     let mut platforms: Vec<Option<&Platform>> = known.map(Some).collect();
@@ -255,12 +284,19 @@ fn add_cluster(images: &mut ReportedImages, reports: &[DatedReport], since: Time
         platforms.push(None);
     }
 
-    for (image, reason) in
-        reports.iter().flat_map(|dated| dated.report.images(dated.recency, since))
-    {
-        for platform in &platforms {
-            let known = images.entry((image.clone(), platform.cloned())).or_insert(reason.clone());
-            *known = reason.clone().min(known.clone());
+    for dated in reports {
+        for (image, reason) in dated.report.images(dated.recency, since) {
+            let is_present = reason != UseReason::RanRecently;
+            let assessment = is_present.then(|| dated.assess(settings, &image.image_tag));
+
+            for platform in &platforms {
+                let key = (image.clone(), platform.cloned());
+                let (first, worst) = images.entry(key).or_insert((reason.clone(), None));
+                *first = reason.clone().min(first.clone());
+                if assessment > *worst {
+                    worst.clone_from(&assessment);
+                }
+            }
         }
     }
 }
@@ -272,11 +308,13 @@ fn resolve(
     clusters: &[Vec<DatedReport>],
     since: Timestamp,
 ) -> Result<AssetsInUse, StateError> {
+    let settings = kedge_state::exposure::settings(view, account)?;
     let mut reported = ReportedImages::new();
-    clusters.iter().for_each(|reports| add_cluster(&mut reported, reports, since));
+    clusters.iter().for_each(|reports| add_cluster(&mut reported, reports, &settings, since));
 
     let mut in_use = AssetsInUse::default();
-    for ((Container { image_tag, mut image_digest }, platform), reason) in reported {
+    let mut exposures = HashMap::new();
+    for ((Container { image_tag, mut image_digest }, platform), (reason, assessment)) in reported {
         // An image that has not been pulled may have a digest in its reference.
         if image_digest.is_empty()
             && let Ok(Reference { digest: Some(digest), .. }) = image_tag.parse()
@@ -286,11 +324,14 @@ fn resolve(
 
         let name = (image_digest.as_str(), image_tag.as_str());
         if let Some(image) = inventory::image_on(view, account, name, platform.as_ref())? {
+            if let Some(assessment) = &assessment {
+                exposure::offer(&mut exposures, image.digest, &image_tag, assessment);
+            }
             in_use.insert(image.digest, reason);
             in_use.references.entry(image.digest).or_default().insert(image_tag);
         }
     }
-    Ok(in_use)
+    Ok(AssetsInUse { exposures: Arc::new(exposures), ..in_use })
 }
 
 #[cfg(test)]

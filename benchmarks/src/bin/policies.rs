@@ -5,7 +5,7 @@
 
 use anyhow::{Context, Result, ensure};
 use clap::Parser;
-use kedge_artifact::advisory::{Epss, Fix, FixState, Scope, SeverityRank};
+use kedge_artifact::advisory::{Epss, Fix, FixState, Scope, SeverityRank, Ssvc};
 use kedge_artifact::digest::Digest;
 use kedge_artifact::enrichment::Enrichment;
 use kedge_artifact::finding::{
@@ -99,6 +99,7 @@ fn finding(index: usize, package: &Package) -> Finding {
         published: Some(Timestamp(NOW.0 - (index % 400) as i64 * DAY_MS)),
         epss: Some(Epss { score, percentile: score, date: NOW }),
         kev: None,
+        ssvc: Ssvc::default(),
         risk: Risk::default(),
         why: MatchEvidence {
             rule: MatchRule::Ecosystem,

@@ -4,7 +4,8 @@
 //! `cluster`. `report` sends whole namespaces to kedge. A changed namespace is sent promptly. An
 //! unchanged namespace is sent periodically, to confirm that it has not changed. Nothing is
 //! reported while the API server is unavailable, because the inventory may be stale.
-//! `controllers` adds the images of pod templates, as far as the agent can read them.
+//! `controllers` adds the images of pod templates, as far as the agent can read them, and `routing`
+//! the ways into the cluster.
 
 mod api;
 mod cluster;
@@ -15,6 +16,7 @@ mod impersonation;
 mod objects;
 mod plugin;
 mod report;
+mod routing;
 mod webhooks;
 
 pub use api::{Access, Error};
@@ -69,6 +71,7 @@ pub async fn run(options: Options, nodes: Nodes, logger: Logger) -> Result<(), E
         follow::follow::<objects::Node>(&api, &cluster, &logger),
         follow::follow::<objects::Pod>(&api, &cluster, &logger),
         controllers::follow_all(&api, &cluster, &logger),
+        routing::follow_all(&api, &cluster, &logger),
         report::run(&cluster, (&options.cluster, options.interval), &nodes, &logger),
         health::run(nodes.clone(), about, logger.clone()),
     );

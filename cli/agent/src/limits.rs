@@ -22,6 +22,14 @@ pub const WATCH_S: u32 = 300;
 /// The initial and maximum delay of the exponential backoff.
 pub const PAUSE: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(60));
 
+/// How long the last known routes of a kind count as complete while its watch fails. Watches expire
+/// regularly, and that must not change any due date.
+pub const ROUTING_OUTAGE_MAX: Duration = Duration::from_secs(30);
+/// How often to look for an API that was not installed.
+pub const DISCOVERY_INTERVAL: Duration = Duration::from_secs(20);
+/// Maximum `ExternalName` Services between a route and its pods. It also ends a loop of them.
+pub const SERVICE_ALIASES_MAX: usize = 8;
+
 /// Maximum size of a credential file or of a credential plugin's output. A certificate chain takes
 /// a few kilobytes.
 pub const CREDENTIAL_BYTES_MAX: u64 = 1 << 20;

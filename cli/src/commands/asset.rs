@@ -183,5 +183,6 @@ fn columns() -> Vec<Column<AssetRow>> {
         wide("ADDED", |row| text::date(row.added_at).into()),
         wide("GAPS", |row| row.gaps.join("; ").into()),
         wide("ID", |row| row.id.as_str().into()),
+        wide("EXPOSURE", |row| row.exposure.map_or("", |it| it.as_str()).into()),
     ]
 }

@@ -1,7 +1,7 @@
 //! `kedgectl workload`: lists running workloads with their verdicts and open findings.
 
 use super::asset::{self, VERDICTS, count};
-use super::finding::filters::{choice, not_blank};
+use super::finding::filters::{EXPOSURES, choice, not_blank};
 use super::image;
 use crate::Session;
 use crate::exit::{Exit, Failure};
@@ -10,6 +10,7 @@ use crate::output::table::Tone;
 use clap::{ArgAction, Args, Subcommand};
 use kedge_api::kedge::assets::AssetVerdict;
 use kedge_api::kedge::finding_list::FINDING_PAGE_MAX;
+use kedge_api::kedge::triage::Exposure;
 use kedge_api::kedge::workloads::{ListWorkloads, ListWorkloadsQuery, WorkloadOrder, WorkloadRow};
 
 /// List running workloads with their verdicts and open findings
@@ -36,6 +37,9 @@ pub(crate) struct ListArgs {
     /// Select only workloads with a known exploited vulnerability; =false excludes them
     #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true", require_equals = true, action = ArgAction::Set)]
     exploited: Option<bool>,
+    /// Filter by whether the internet can reach the workload
+    #[arg(long, value_name = "EXPOSURE", value_parser = choice::<Exposure>(EXPOSURES))]
+    exposure: Option<Exposure>,
     /// Filter by the team of an image; none selects images without a team
     #[arg(long, value_name = "TEAM,…", value_delimiter = ',', value_parser = not_blank)]
     team: Vec<String>,
@@ -54,8 +58,19 @@ pub(crate) struct ListArgs {
 
 pub(crate) async fn run(session: &Session, command: WorkloadCommand) -> Result<Exit, Failure> {
     let WorkloadCommand::List(args) = command;
-    let ListArgs { text, cluster, namespace, verdict, exploited, team, asset, sort, limit, output } =
-        *args;
+    let ListArgs {
+        text,
+        cluster,
+        namespace,
+        verdict,
+        exploited,
+        exposure,
+        team,
+        asset,
+        sort,
+        limit,
+        output,
+    } = *args;
     let client = session.client()?;
     let asset = match asset {
         Some(name) => Some(image::digest(session, &client, &name).await?),
@@ -67,6 +82,7 @@ pub(crate) async fn run(session: &Session, command: WorkloadCommand) -> Result<E
         namespace,
         verdict,
         exploited,
+        exposure,
         team,
         asset,
         sort,
@@ -116,5 +132,7 @@ fn columns() -> Vec<Column<WorkloadRow>> {
             let gaps = row.images.iter().flat_map(|it| &it.gaps);
             gaps.map(String::as_str).collect::<Vec<_>>().join("; ").into()
         }),
+        wide("EXPOSURE", |row| row.exposure.map_or("", |it| it.as_str()).into()),
+        wide("EXPOSURE REASON", |row| row.exposure_reason.as_str().into()),
     ]
 }

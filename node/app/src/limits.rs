@@ -383,6 +383,8 @@ pub const IMPORT_VEX_BYTES_MAX: usize = 16 << 20;
 
 /// How often the leader records first-seen times, announces new findings and ends decisions.
 pub const TRIAGE_INTERVAL: Duration = Duration::from_secs(3);
+/// A repository that is exposed again within this time, as after a rollout, is not announced again.
+pub const EXPOSURE_GAP_MS: i64 = 3_600_000;
 /// That task pauses for this multiple of its last duration, which bounds its share of the CPU.
 pub const TRIAGE_PAUSE_FACTOR: u32 = 10;
 /// The longest of those pauses.

@@ -43,6 +43,8 @@ struct Image {
     /// The tags of superseded builds with the same packages.
     #[serde(default)]
     earlier: Vec<String>,
+    /// The host of its Ingress.
+    host: Option<String>,
     /// The number of pods in each cluster.
     #[serde(default)]
     clusters: BTreeMap<String, usize>,
@@ -146,7 +148,9 @@ impl Estate {
 
     fn inventory(&self, cluster: &str, now: jiff::Timestamp) -> Value {
         let (mut pods, mut containers) = (Vec::new(), Vec::new());
+        let mut routes: BTreeMap<&str, Vec<Value>> = BTreeMap::new();
         for image in &self.images {
+            let mut uids = Vec::new();
             for letter in "bcdfghjklm".chars().take(image.clusters.get(cluster).map_or(0, |it| *it))
             {
                 let name = format!("{}-7d9f8c6b5-x2k4{letter}", image.application());
@@ -160,9 +164,25 @@ impl Estate {
                     "namespace_uid": format!("{cluster}-{}", image.team()),
                     "labels": {"pod-template-hash": "7d9f8c6b5"},
                 }));
+                uids.push(uid);
+            }
+
+            if let Some(host) =
+                image.host.as_ref().filter(|_| cluster != "staging" && !uids.is_empty())
+            {
+                let description =
+                    format!("Ingress {}/{}, host {host}", image.team(), image.application());
+                routes.entry(image.team()).or_default().push(json!({
+                    "exposure": "exposed", "description": description, "class": "nginx",
+                    "pod_uids": uids, "images": [image.reference()],
+                }));
             }
         }
-        let namespace = |team| json!({"uid": format!("{cluster}-{team}"), "name": team});
+
+        let namespace = |team| {
+            let routing = json!({"unreadable_kinds": [], "routes": routes.get(team).map_or(&[][..], Vec::as_slice)});
+            json!({"uid": format!("{cluster}-{team}"), "name": team, "routing": routing})
+        };
         json!({
             "cluster_name": cluster,
             "timestamp": now.to_string(),

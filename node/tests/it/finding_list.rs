@@ -4,6 +4,7 @@ mod alerts;
 mod assets;
 mod builds;
 mod export;
+mod exposure;
 mod fixture;
 mod identity;
 mod many_assets;

@@ -30,6 +30,8 @@ mod usage;
 mod waivers;
 mod world;
 
+pub(crate) use documents::overdue_policy;
+
 use crate::github::FakeGitHub;
 use answers::Comparison;
 use futures::{StreamExt as _, future::join_all, stream};

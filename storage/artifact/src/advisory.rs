@@ -35,6 +35,36 @@ pub struct Vulnerability {
     pub cwes: Vec<String>,
     pub references: Vec<Link>,
     pub severities: Vec<Severity>,
+    /// A dataset stores it after the other fields, because released formats lack it.
+    #[serde(skip)]
+    pub ssvc: Ssvc,
+}
+
+/// Two decision points of the Stakeholder-Specific Vulnerability Categorization. `None` is not rated.
+#[derive(
+    Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
+)]
+pub struct Ssvc {
+    pub is_automatable: Option<bool>,
+    /// Whether the technical impact is total control.
+    pub is_total: Option<bool>,
+}
+
+impl Ssvc {
+    /// Returns the ratings of a finding with several CVEs. A missing rating is worse than a harmless one.
+    #[must_use]
+    pub fn worse(self, other: Self) -> Self {
+        let worse = |one: Option<bool>, other: Option<bool>| match (one, other) {
+            (Some(true), _) | (_, Some(true)) => Some(true),
+            (Some(false), Some(false)) => Some(false),
+            (None, _) | (_, None) => None,
+        };
+
+        Self {
+            is_automatable: worse(self.is_automatable, other.is_automatable),
+            is_total: worse(self.is_total, other.is_total),
+        }
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

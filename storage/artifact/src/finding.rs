@@ -1,6 +1,6 @@
 //! Findings: vulnerabilities in packages, with the evidence for each match.
 
-use crate::advisory::{Epss, Fix, Kev, Link, Scope, Severity, SeverityRank};
+use crate::advisory::{Epss, Fix, Kev, Link, Scope, Severity, SeverityRank, Ssvc};
 use crate::enrichment::Enrichment;
 use crate::package::{PackageId, PackageKind};
 use crate::problem::Problem;
@@ -78,6 +78,8 @@ pub struct PackageFinding {
     pub epss: Option<Epss>,
     /// Set if any of `cves` is in the KEV catalog.
     pub kev: Option<Kev>,
+    /// The worst ratings among `cves`.
+    pub ssvc: Ssvc,
     pub risk: Risk,
     pub why: MatchEvidence,
 }

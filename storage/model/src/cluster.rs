@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 /// The newest cluster version that this release supports. A command newer than the cluster's
 /// version is rejected until every node supports it and an operator has finalized the upgrade.
-pub const LEVEL: u32 = 26;
+pub const LEVEL: u32 = 27;
 
 /// The cluster version of the first release. State that stores no version counts as version 1. This
 /// applies to the first entries of every log. It also applies to the entire log of a released node

@@ -439,6 +439,12 @@ pub const TRIAGE_TEXT_BYTES_MAX: usize = 2_048;
 pub const TRIAGE_NAME_BYTES_MAX: usize = 128;
 /// Days of a remediation target: ten years.
 pub const TARGET_DAYS_MAX: u32 = 3_650;
+/// Exposure rules per account.
+pub const EXPOSURE_RULES_MAX: usize = 100;
+/// Bytes of all conditions of an exposure rule.
+pub const EXPOSURE_RULE_BYTES_MAX: usize = 500;
+/// Bytes of the reason for an exposure. A longer one is cut.
+pub const EXPOSURE_REASON_BYTES_MAX: usize = 400;
 /// Saved views per account.
 pub const SAVED_VIEWS_MAX: usize = 200;
 /// Notification endpoints of one team or saved view.

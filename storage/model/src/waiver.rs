@@ -115,6 +115,8 @@ pub enum Cause {
         from: String,
         to: String,
     },
+    /// The internet can now reach an asset with the finding.
+    Exposed,
 }
 
 /// The commands of this module.
@@ -144,6 +146,11 @@ impl Rules for Change {
 
     fn level(&self) -> u32 {
         match self {
+            Self::RequestReview { changes, .. }
+                if changes.iter().any(|change| change.cause == Cause::Exposed) =>
+            {
+                crate::exposure::LEVEL
+            }
             Self::RequestReview { changes, .. } if changes.iter().any(FactChange::is_rename) => {
                 RENAME_LEVEL
             }

@@ -319,7 +319,7 @@ fn subject_of(change: &Entity) -> String {
         }
         Entity::Verdict(_) | Entity::Ledger(_) | Entity::Ticket(_) => String::new(),
         Entity::History(history::Change::Import(history)) => of_history(history),
-        Entity::Usage(_) => String::new(),
+        Entity::Usage(_) | Entity::Exposure(_) => String::new(),
         Entity::Approval(_) | Entity::Build(_) | Entity::Waiver(_) => String::new(),
         Entity::Decision(_) | Entity::Triage(_) | Entity::FirstSeen(_) => String::new(),
         Entity::Report(_) | Entity::Team(_) | Entity::TeamRole(_) => String::new(),

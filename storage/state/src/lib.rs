@@ -41,6 +41,7 @@ pub mod driver;
 pub mod evaluation;
 pub mod event;
 pub mod exception;
+pub mod exposure;
 pub mod feed;
 pub mod feed_sync;
 pub mod first_seen;

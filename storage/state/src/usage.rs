@@ -124,7 +124,7 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
     Ok(Answer::Done)
 }
 
-fn check_batch(work: &Work<'_, '_>, account: &AccountName, count: usize) -> Result<()> {
+pub(crate) fn check_batch(work: &Work<'_, '_>, account: &AccountName, count: usize) -> Result<()> {
     if count > BUILDS_MARKED_MAX {
         return reject(RejectionCode::Limit, message::build_batch_too_large(&BUILDS_MARKED_MAX));
     }

@@ -9,7 +9,7 @@ use crate::json::{self, null_default};
 use crate::parse::{Output, ParseError, ReadSeek};
 use crate::{archive, ecosystem, limits, names, severity, text};
 use kedge_artifact::advisory::{
-    Advisory, Affected, Fix, FixState, Qualifiers, Severity, Verdict, Vulnerability,
+    Advisory, Affected, Fix, FixState, Qualifiers, Severity, Ssvc, Verdict, Vulnerability,
     VulnerabilityStatus,
 };
 use kedge_artifact::problem::Problem;
@@ -222,6 +222,7 @@ fn advisory(
         summary: text::line(&node.summary, limits::SUMMARY_CHARS),
         details: text::truncate(&node.description, limits::DETAILS_CHARS),
         cwes: cwes.take(limits::CWES).collect(),
+        ssvc: Ssvc::default(),
         references: Vec::from_iter(
             node.references.iter().filter_map(|r| text::link(&r.url, "WEB")).take(limits::LINKS),
         ),

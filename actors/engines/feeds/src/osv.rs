@@ -13,7 +13,7 @@ use crate::source::Source;
 use crate::{limits, module, names, severity, streams, text};
 use kedge_artifact::advisory::{
     Advisory, Affected, Fix, FixState, Level, Link, Qualifiers, Range, RangeKind, Scope, Severity,
-    Verdict, Vulnerability, VulnerabilityStatus,
+    Ssvc, Verdict, Vulnerability, VulnerabilityStatus,
 };
 use kedge_artifact::problem::Problem;
 use kedge_artifact::time::Timestamp;
@@ -254,6 +254,7 @@ fn vulnerability(
         summary: text::line(&record.summary, limits::SUMMARY_CHARS),
         details: text::truncate(&record.details, limits::DETAILS_CHARS),
         cwes: strings(&record.database_specific["cwe_ids"], limits::CWES),
+        ssvc: Ssvc::default(),
         references: links(&record.references),
         severities,
     }

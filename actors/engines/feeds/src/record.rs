@@ -3,7 +3,7 @@
 use crate::{limits, text};
 use kedge_artifact::advisory::{
     Advisory, Affected, Fix, FixState, Level, Link, Qualifiers, Range, RangeKind, Scope, Severity,
-    Verdict, Vulnerability, VulnerabilityStatus,
+    Ssvc, Verdict, Vulnerability, VulnerabilityStatus,
 };
 
 /// Returns the scope for a distribution release or one of its support channels.
@@ -33,6 +33,7 @@ pub(crate) fn vulnerability(driver: &str, id: impl Into<String>) -> Vulnerabilit
         summary: String::new(),
         details: String::new(),
         cwes: Vec::new(),
+        ssvc: Ssvc::default(),
         references: Vec::new(),
         severities: Vec::new(),
     }

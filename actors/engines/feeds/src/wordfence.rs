@@ -10,7 +10,7 @@ use crate::json::{self, null_default};
 use crate::parse::{Output, ParseError, ReadSeek};
 use crate::{limits, severity, text};
 use kedge_artifact::advisory::{
-    Advisory, Affected, Fix, FixState, Level, Qualifiers, Scope, Verdict, Vulnerability,
+    Advisory, Affected, Fix, FixState, Level, Qualifiers, Scope, Ssvc, Verdict, Vulnerability,
     VulnerabilityStatus,
 };
 use serde::Deserialize;
@@ -106,6 +106,7 @@ fn advisory(driver: &str, number: &str, raw: &RawValue) -> Result<Advisory, Stri
         summary: text::line(&record.title, limits::SUMMARY_CHARS),
         details: text::truncate(&record.description, limits::DETAILS_CHARS),
         cwes: record.cwe.map(|cwe| format!("CWE-{}", cwe.id)).into_iter().collect(),
+        ssvc: Ssvc::default(),
         references: references.take(limits::LINKS).collect(),
         severities: vector.into_iter().collect(),
     };

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::{Arc, OnceLock};
 
-use kedge_artifact::advisory::{AdvisorySource, Epss, Scope, Severity, Vulnerability};
+use kedge_artifact::advisory::{AdvisorySource, Epss, Scope, Severity, Ssvc, Vulnerability};
 use kedge_artifact::finding::{MatchEvidence, PackageFinding, Risk};
 use kedge_artifact::package::Package;
 
@@ -82,7 +82,7 @@ fn texts(cluster: &[&Hit<'_>], examiner: &mut Examiner<'_>) -> Texts {
     all
 }
 
-/// Adds the data keyed by CVE (severity, EPSS and KEV) and computes the risk score.
+/// Adds the data keyed by CVE (severity, EPSS, KEV and SSVC) and computes the risk score.
 pub(crate) fn rate(
     finding: &mut PackageFinding,
     source: &dyn AdvisorySource,
@@ -92,6 +92,7 @@ pub(crate) fn rate(
     let cves = &finding.cves;
     finding.epss = highest_epss(cves, source);
     finding.kev = cves.iter().find_map(|cve| source.kev(cve));
+    finding.ssvc = ratings.ssvc(cves);
     finding.risk = risk::score(&risk::Facts::of(finding));
 }
 
@@ -224,6 +225,7 @@ fn draft(
         published: records().find_map(|record| record.published),
         epss: None,
         kev: None,
+        ssvc: Ssvc::default(),
         risk: Risk::default(),
         why: MatchEvidence {
             rule: lookup.rule,

@@ -10,7 +10,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
 use kedge_artifact::advisory::{
-    Advisory, AdvisorySource, Scope, Severity, SeverityRank, VulnerabilityStatus,
+    Advisory, AdvisorySource, Scope, Severity, SeverityRank, Ssvc, VulnerabilityStatus,
 };
 use kedge_artifact::finding::PackageFinding;
 use kedge_artifact::problem::Problem;
@@ -28,6 +28,7 @@ pub(crate) struct Assessment {
     /// The ratings in NVD's record, which include those of the CNA and of CISA.
     nvd: Vec<Severity>,
     others: Vec<Severity>,
+    ssvc: Ssvc,
     is_rejected: bool,
 }
 
@@ -141,6 +142,10 @@ impl<'a> Ratings<'a> {
         Some(self.read(cve))
     }
 
+    pub(crate) fn ssvc(&mut self, cves: &[String]) -> Ssvc {
+        cves.iter().map(|cve| self.read(cve).ssvc).reduce(Ssvc::worse).unwrap_or_default()
+    }
+
     /// Returns true if the finding has CVEs and all of them were rejected. Other feeds may still
     /// list a CVE after NVD has rejected it.
     pub(crate) fn is_rejected(&mut self, draft: &Draft) -> bool {
@@ -165,9 +170,12 @@ impl<'a> Ratings<'a> {
         self.shelf.ratings(cve, || match source.by_id(cve) {
             Ok(records) => {
                 let is_rejected = is_rejected(cve, &records);
-                let (nvd, others) =
+                let (nvd, others): (Vec<_>, _) =
                     records.into_iter().partition(|it| it.vulnerability.driver == NVD);
-                (Assessment { nvd: statements(nvd), others: statements(others), is_rejected }, true)
+                let ssvc = nvd.iter().map(|it| it.vulnerability.ssvc).max().unwrap_or_default();
+
+                let nvd = statements(nvd);
+                (Assessment { nvd, others: statements(others), ssvc, is_rejected }, true)
             }
             Err(error) => {
                 let code = "advisory_data_unreadable";

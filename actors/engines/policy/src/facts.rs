@@ -111,6 +111,9 @@ pub trait FindingHistory: std::fmt::Debug + Sync {
     /// Returns `None` for a finding that is never due.
     fn target_days(&self, finding: &Finding) -> Option<u32>;
 
+    /// Returns the time from which the target counts, unless the finding was seen earlier.
+    fn latest_start(&self, finding: &Finding) -> Option<Timestamp>;
+
     /// Returns true if known exploited vulnerabilities have a target of their own.
     fn has_exploited_target(&self) -> bool;
 }

@@ -46,6 +46,7 @@ impl RuleInput {
             fix,
             published,
             kev,
+            ssvc,
             epss: _,
             purl: _,
             // Only messages contain a reference, and no rule reads the others.
@@ -64,7 +65,7 @@ impl RuleInput {
         (vulnerability, aliases, cves).hash(&mut bytes);
         (package_kind, package_name, package_version).hash(&mut bytes);
         (state, versions, advisory, available).hash(&mut bytes);
-        (severity, published, kev.is_some()).hash(&mut bytes);
+        (severity, published, kev.as_ref().map(|kev| kev.added), ssvc).hash(&mut bytes);
         for rating in severities {
             (&rating.source, &rating.value, rating.score.map(f64::to_bits)).hash(&mut bytes);
         }

@@ -5,6 +5,7 @@ use super::bases;
 use super::batch::MatchBatch;
 use super::dates::DateReader;
 use super::details::{self, Details};
+use super::exposures::Exposures;
 use super::feed_update::{FeedChanges, FeedUpdate};
 use super::filter::AssetFilter;
 use super::from_index::IndexMatches;
@@ -27,11 +28,12 @@ use kedge_artifact::digest::Digest;
 use kedge_artifact::time::Timestamp;
 use kedge_estate::{Index, Numbers};
 use kedge_feeds::dataset::Dataset;
+use kedge_model::deadline::Schedule;
 use kedge_model::source::Source;
 use kedge_model::tokens::AccountName;
 use kedge_model::triage::Targets;
 use kedge_state::row::StateError;
-use kedge_state::{source, team, triage, usage};
+use kedge_state::{exposure, source, team, triage, usage};
 use kedge_storage::keyspaces::Keyspace;
 use kedge_storage::kv::View;
 use std::collections::BTreeMap;
@@ -54,7 +56,9 @@ pub(super) struct Cache {
     pub(super) details: Details,
     pub(super) teams: Teams,
     pub(super) dates: DateReader,
+    pub(super) exposures: Exposures,
     pub(super) targets: Targets,
+    pub(super) schedule: Schedule,
     /// The time of the last update.
     pub(super) now: Timestamp,
     /// When a list of findings or assets last read the table.
@@ -259,7 +263,10 @@ impl Cache {
         let handle = &indexer.shared.handle;
         let rules = handle.read(|view| team::rules(view, account))?.rules;
         self.targets = handle.read(|view| triage::settings(view, account))?.targets;
+        self.schedule = handle.read(|view| exposure::schedule(view, account))?;
+        self.exposures.update(handle, account, &self.table, &self.table.changed)?;
         self.now = indexer.shared.now();
+
         let changed = std::mem::take(&mut self.table.changed);
         self.overlay.update(&self.table, decisions, !changed.is_empty());
         self.details.update(&self.table, &changed);

@@ -7,19 +7,25 @@ use super::details::{Origin, Origins};
 use super::entry::Entry;
 use super::evidence::FixEvidence;
 use super::query::{FindingQuery, Grouping};
+use super::rating::Priority;
 use super::record::State;
 use crate::checks::decisions::ActiveDecision;
 use kedge_artifact::time::DAY_MS;
 use kedge_estate::Numbers;
+use kedge_model::deadline::{Deadline, DueFacts, Schedule};
 use kedge_model::decision::{Action, UNASSIGNED};
+use kedge_model::exposure::Exposure;
 use kedge_model::first_seen::FindingKey;
 use std::borrow::Cow;
+use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet};
 use std::ops::Range;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 /// An entry is filtered with a mask if at least one in this many of its findings is selected.
 const MASKED_SHARE: u64 = 4;
+
+const EXPOSURES: [Exposure; 3] = [Exposure::Exposed, Exposure::Unknown, Exposure::Internal];
 
 /// The findings of one entry that pass the filters, except possibly the filter by state, and that
 /// have the same state.
@@ -30,6 +36,9 @@ pub(super) struct Candidate<'a> {
     pub(super) state: State,
     /// The decision that caused the state.
     pub(super) decision: Option<&'a Arc<ActiveDecision>>,
+    /// That of all assets in `within`, if the due date or the rank depends on it.
+    pub(super) exposure: Exposure,
+    ranks_as_exposed: bool,
     pub(super) count: u64,
     /// Whether `within` includes all assets that have the entry.
     is_whole: bool,
@@ -39,6 +48,20 @@ pub(super) struct Candidate<'a> {
 }
 
 impl Candidate<'_> {
+    #[inline]
+    pub(super) fn priority(&self, is_running: bool) -> Priority {
+        self.entry.rating.priority(is_running).exposed_if(self.ranks_as_exposed)
+    }
+
+    /// Breaks ties between the candidates of one record.
+    pub(super) fn part(&self) -> (Option<u64>, Reverse<Exposure>) {
+        (self.decision.map(|it| it.row.id), Reverse(self.exposure))
+    }
+
+    pub(super) fn due_facts(&self) -> DueFacts {
+        due_facts(self.entry, self.exposure)
+    }
+
     pub(super) fn assets(&self) -> Numbers {
         self.assets_without_copy().into_owned()
     }
@@ -92,6 +115,20 @@ impl Candidate<'_> {
     }
 }
 
+/// The state of findings, and the decision that caused it.
+type Outcome<'a> = (State, Option<&'a Arc<ActiveDecision>>);
+
+fn due_facts(Entry { rating, record, .. }: &Entry, exposure: Exposure) -> DueFacts {
+    DueFacts {
+        severity: rating.ranked_severity,
+        is_exploited: rating.is_exploited,
+        is_malicious: rating.is_attacked && record.is_malicious,
+        exposure,
+        ssvc: rating.ssvc,
+        listed_at: rating.is_exploited.then(|| record.listed_at).flatten(),
+    }
+}
+
 /// Which of the assets with findings a scope has. An entry knows its count for the first two.
 #[derive(Clone, Copy)]
 enum Extent {
@@ -110,6 +147,9 @@ pub(super) struct Selector<'a> {
     /// By asset number.
     is_in_scope: Vec<bool>,
     extent: Extent,
+    /// `scope` and its mask, for each of the [`EXPOSURES`].
+    scope_by_exposure: OnceLock<[(Numbers, Vec<bool>); 3]>,
+    pub(super) schedule: Schedule,
     pub(super) origins: Origins<'a>,
     /// The query's text in lowercase, and the assets in `scope` whose name contains it.
     text: Option<(String, Numbers)>,
@@ -163,6 +203,8 @@ impl<'a> Selector<'a> {
             padded_scope: Numbers::new(),
             is_in_scope: Vec::new(),
             extent: Extent::Other,
+            scope_by_exposure: OnceLock::new(),
+            schedule: query.preview.map_or(cache.schedule, |it| Schedule::new(cache.targets, it)),
             origins: Origins::new(table, &cache.details),
             text,
             titled,
@@ -185,7 +227,15 @@ impl<'a> Selector<'a> {
         };
 
         let is_in_scope = table.mask(&scope);
-        Self { padded_scope: table.padded(&scope), is_in_scope, extent, scope, ..self }
+        let padded_scope = table.padded(&scope);
+        Self {
+            padded_scope,
+            is_in_scope,
+            extent,
+            scope,
+            scope_by_exposure: OnceLock::new(),
+            ..self
+        }
     }
 
     pub(super) fn candidates(&self) -> Vec<Candidate<'_>> {
@@ -201,7 +251,7 @@ impl<'a> Selector<'a> {
 
             let state = if self.evidence.is_some() { State::Fixed } else { entry.rating.state };
             if !overlay.may_be_about(table, position) {
-                candidates.extend(self.candidate(entry, open, state, None));
+                self.add(&mut candidates, entry, open, (state, None));
                 continue;
             }
 
@@ -214,10 +264,10 @@ impl<'a> Selector<'a> {
                 };
                 let own = &entry.copies[0] & &*open;
                 let part = Cow::Owned(&own & &*assets);
-                candidates.extend(self.candidate(entry, part, decided, Some(decision)));
+                self.add(&mut candidates, entry, part, (decided, Some(decision)));
                 open = Cow::Owned(own - &*assets);
             }
-            candidates.extend(self.candidate(entry, open, state, None));
+            self.add(&mut candidates, entry, open, (state, None));
         }
         candidates
     }
@@ -288,30 +338,73 @@ impl<'a> Selector<'a> {
         if name.eq_ignore_ascii_case(UNASSIGNED) { assigned | unassigned } else { assigned }
     }
 
-    /// Returns the time that an open finding may take to fix.
-    pub(super) fn target_ms(&self, entry: &Entry, state: State) -> Option<i64> {
-        let rating = &entry.rating;
-        let days = self.cache.targets.days(rating.ranked_severity, rating.is_attacked);
-        days.filter(|_| state == State::Open).map(|days| i64::from(days) * DAY_MS)
+    /// Only open findings are due.
+    pub(super) fn deadline(&self, candidate: &Candidate<'_>) -> Option<Deadline> {
+        self.schedule.deadline(&candidate.due_facts()).filter(|_| candidate.state == State::Open)
     }
 
     /// Returns the first-seen time before which a finding is overdue.
-    pub(super) fn overdue_before(&self, entry: &Entry, state: State) -> FirstSeen {
-        let limit = self.target_ms(entry, state).map(|target| self.cache.now.plus_ms(-target));
-        limit.map_or(FirstSeen::EARLIEST, FirstSeen::not_before)
+    pub(super) fn overdue_before(&self, deadline: Option<Deadline>) -> FirstSeen {
+        let Some(Deadline { days, latest_start }) = deadline else { return FirstSeen::EARLIEST };
+
+        let limit = self.cache.now.plus_ms(-i64::from(days) * DAY_MS);
+        match latest_start {
+            Some(start) if start < limit => FirstSeen::LATEST,
+            Some(_) | None => FirstSeen::not_before(limit),
+        }
     }
 
-    /// Builds a candidate from the findings with one state. Returns `None` if there are none.
+    /// Exposure ranks known attacks, and the findings of the vulnerabilities that a query names.
+    fn ranks_by_exposure(&self, entry: &Entry) -> bool {
+        entry.rating.is_attacked || !self.query.findings.vulnerabilities.is_empty()
+    }
+
+    /// Adds the findings with one state. They are split by exposure only if that matters.
+    fn add<'s>(
+        &'s self,
+        candidates: &mut Vec<Candidate<'s>>,
+        entry: &'s Entry,
+        within: Cow<'s, Numbers>,
+        outcome: Outcome<'s>,
+    ) {
+        let Cache { table, exposures, .. } = self.cache;
+        let is_scope = std::ptr::eq(&*within, &self.padded_scope);
+        let matters = self.schedule == Schedule::Bod2604 || self.ranks_by_exposure(entry);
+        if !matters || exposures.is_empty() {
+            let mask = is_scope.then_some(&*self.is_in_scope);
+            return candidates.extend(self.candidate(
+                entry,
+                (within, mask),
+                outcome,
+                Exposure::Unknown,
+            ));
+        }
+
+        let parts = self.scope_by_exposure.get_or_init(|| {
+            let parts = EXPOSURES.map(|exposure| exposures.select(&self.scope, exposure));
+            parts.map(|assets| (table.padded(&assets), table.mask(&assets)))
+        });
+        for (exposure, (assets, mask)) in EXPOSURES.into_iter().zip(parts) {
+            let part = match is_scope {
+                true => (Cow::Borrowed(assets), Some(&**mask)),
+                false => (Cow::Owned(assets & &*within), None),
+            };
+            candidates.extend(self.candidate(entry, part, outcome, exposure));
+        }
+    }
+
+    /// Returns `None` if there are no findings. `mask` is `within` by asset number.
     fn candidate<'s>(
         &'s self,
         entry: &'s Entry,
-        mut within: Cow<'s, Numbers>,
-        state: State,
-        decision: Option<&'s Arc<ActiveDecision>>,
+        (mut within, mask): (Cow<'s, Numbers>, Option<&'s [bool]>),
+        (state, decision): Outcome<'s>,
+        exposure: Exposure,
     ) -> Option<Candidate<'s>> {
         let filter = &self.query.findings;
         if let Some(overdue) = filter.overdue {
-            let limit = self.overdue_before(entry, state);
+            let deadline = self.schedule.deadline(&due_facts(entry, exposure));
+            let limit = self.overdue_before(deadline.filter(|_| state == State::Open));
             let period =
                 if overdue { FirstSeen::EARLIEST..limit } else { limit..FirstSeen::LATEST };
             within = seen(entry, within, period);
@@ -329,14 +422,17 @@ impl<'a> Selector<'a> {
         };
         debug_assert_eq!(count, entry.count_in(&within));
 
+        let is_unfiltered = matches!(within, Cow::Borrowed(_));
         (count > 0).then_some(Candidate {
             entry,
             within,
             state,
             decision,
+            exposure,
+            ranks_as_exposed: exposure == Exposure::Exposed && self.ranks_by_exposure(entry),
             count,
             is_whole: count == total,
-            mask: (is_scope && count * MASKED_SHARE >= total).then_some(&self.is_in_scope),
+            mask: mask.filter(|_| is_unfiltered && count * MASKED_SHARE >= total),
             is_selected: filter.selects(state),
         })
     }

@@ -14,6 +14,7 @@ use kedge_artifact::digest::Digest;
 use kedge_artifact::package::PackageKind;
 use kedge_artifact::time::Timestamp;
 use kedge_estate::Numbers;
+use kedge_model::exposure::Exposure;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
@@ -42,6 +43,7 @@ pub struct AssetFilter {
     pub images_only: bool,
     pub kind: Option<AssetKind>,
     pub running: Option<bool>,
+    pub exposure: Option<Exposure>,
     /// Restricts the result to these images.
     pub among: Option<HashSet<Digest>>,
     /// A name with or without its host, in which `*` matches any text.
@@ -95,6 +97,9 @@ impl AssetFilter {
         let requested = Some(&self.teams).filter(|teams| !teams.is_empty());
         for teams in self.visible_teams.iter().chain(requested) {
             assets &= cache.teams.assets(teams);
+        }
+        if let Some(exposure) = self.exposure {
+            assets = cache.exposures.select(&assets, exposure);
         }
         if let Some(base) = &self.base {
             let children = cache.table.number(base).and_then(|it| cache.details.children.get(&it));

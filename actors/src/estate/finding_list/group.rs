@@ -12,6 +12,7 @@ use super::query::{Grouping, Rank};
 use super::rating::Priority;
 use kedge_artifact::time::Timestamp;
 use kedge_estate::Numbers;
+use kedge_model::deadline::{Deadline, DueFacts};
 use scan::{Scan, Shares};
 use std::cmp::Reverse;
 
@@ -24,6 +25,8 @@ pub struct RowDates {
     pub first_seen: Option<FirstSeen>,
     /// Only open findings are due.
     pub due_at: Option<Timestamp>,
+    /// The inputs of the finding that is due first.
+    pub(super) due_facts: Option<DueFacts>,
     pub overdue_count: u64,
 }
 
@@ -101,17 +104,46 @@ fn earlier<T: Ord>(a: Option<T>, b: Option<T>) -> Option<T> {
 }
 
 impl RowDates {
-    /// `target_ms` is the result of [`Selector::target_ms`].
-    pub(super) fn add(&mut self, share: Share, target_ms: Option<i64>) {
-        let due_at = target_ms.map(|target| Timestamp::from(share.earliest.at()).plus_ms(target));
+    /// `deadline` is the result of [`Selector::deadline`].
+    pub(super) fn add(
+        &mut self,
+        candidate: &Candidate<'_>,
+        share: Share,
+        deadline: Option<Deadline>,
+    ) {
         self.first_seen = earlier(self.first_seen, Some(share.earliest));
-        self.due_at = earlier(self.due_at, due_at);
         self.overdue_count += u64::from(share.overdue_count);
+
+        if let Some(deadline) = deadline {
+            self.offer(deadline.due_at(share.earliest.at().into()), || candidate.due_facts());
+        }
+    }
+
+    /// The facts break ties, so that all nodes give the same explanation.
+    fn offer(&mut self, due_at: Timestamp, facts: impl Fn() -> DueFacts) {
+        let is_first = match self.due_at {
+            Some(known) if known == due_at => Some(facts()) > self.due_facts,
+            Some(known) => due_at < known,
+            None => true,
+        };
+        if is_first {
+            self.due_at = Some(due_at);
+            self.due_facts = Some(facts());
+        }
+    }
+
+    fn absorb(&mut self, other: &Self) {
+        self.first_seen = earlier(self.first_seen, other.first_seen);
+        self.overdue_count += other.overdue_count;
+
+        if let Some((due_at, facts)) = other.due_at.zip(other.due_facts) {
+            self.offer(due_at, || facts);
+        }
     }
 }
 
 impl<'a> Group<'a> {
-    fn add(&mut self, candidate: &'a Candidate<'a>, share: Share, target_ms: Option<i64>) {
+    fn add(&mut self, candidate: &'a Candidate<'a>, share: Share, deadline: Option<Deadline>) {
         let entry = candidate.entry;
         let rating = &entry.rating;
         self.tally.add(rating, candidate.state, share.count.into(), candidate.is_selected);
@@ -121,16 +153,16 @@ impl<'a> Group<'a> {
 
         self.vulnerabilities.insert(entry.vulnerability);
         self.packages.insert(entry.package);
-        self.dates.add(share, target_ms);
+        self.dates.add(candidate, share, deadline);
 
-        self.offer(rating.priority(share.is_running), candidate);
-        self.rank.add(rating, share.is_running, share.count.into());
+        self.offer(candidate.priority(share.is_running), candidate);
+        self.rank.add(candidate, share.is_running, share.count.into());
     }
 
     /// An open finding represents the group even if a decided one has a higher priority.
     fn offer(&mut self, priority: Priority, candidate: &'a Candidate<'a>) {
         let order = |priority, it: &'a Candidate<'a>| {
-            (it.state, Reverse(priority), &it.entry.record, it.decision.map(|it| it.row.id))
+            (it.state, Reverse(priority), &it.entry.record, it.part())
         };
         let is_before = |(highest, first)| order(priority, candidate) < order(highest, first);
         if self.first.is_none_or(is_before) {
@@ -144,12 +176,8 @@ impl<'a> Group<'a> {
         self.rank.absorb(&other.rank);
         self.vulnerabilities.unite(&other.vulnerabilities);
         self.packages.unite(&other.packages);
+        self.dates.absorb(&other.dates);
 
-        self.dates = RowDates {
-            first_seen: earlier(self.dates.first_seen, other.dates.first_seen),
-            due_at: earlier(self.dates.due_at, other.dates.due_at),
-            overdue_count: self.dates.overdue_count + other.dates.overdue_count,
-        };
         if let Some((priority, candidate)) = other.first {
             self.offer(priority, candidate);
         }
@@ -170,13 +198,15 @@ impl<'a> Grouper<'a> {
 
     /// Adds all findings of a candidate to a group.
     pub(super) fn add<'c>(&self, group: &mut Group<'c>, candidate: &'c Candidate<'c>) {
-        let Candidate { entry, state, .. } = candidate;
-        let overdue_before = self.selector.overdue_before(entry, *state);
+        let entry = candidate.entry;
+        let deadline = self.selector.deadline(candidate);
+        let overdue_before = self.selector.overdue_before(deadline);
+
         let mut share = Share::EMPTY;
         candidate.for_each_finding(|asset, first_seen| {
             share.add(first_seen, overdue_before, self.is_running[asset as usize]);
         });
-        group.add(candidate, share, self.selector.target_ms(entry, *state));
+        group.add(candidate, share, deadline);
 
         if candidate.is_selected {
             group.assets |= &*candidate.assets_without_copy();
@@ -196,8 +226,9 @@ impl<'a> Grouper<'a> {
         let members = sets.iter().fold(Numbers::new(), |all, set| all | set);
         let is_sparse = members.len() * SPARSE_SHARE < self.selector.scope.len();
 
-        let deadline = |Candidate { entry, state, .. }: &Candidate<'_>| {
-            (self.selector.overdue_before(entry, *state), self.selector.target_ms(entry, *state))
+        let deadline = |candidate: &Candidate<'_>| {
+            let deadline = self.selector.deadline(candidate);
+            (self.selector.overdue_before(deadline), deadline)
         };
         let scan = Scan {
             candidates,

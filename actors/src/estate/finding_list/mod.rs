@@ -14,7 +14,7 @@
 //! `docs/decisions/032-findings-table.md`.
 //!
 //! Triage adds to the table without matching: `overlay` has the decisions, `teams` the team of each
-//! asset, `dates` the first-seen times, and `details` the labels and base images. `candidates`
+//! asset, `exposures` its exposure, `dates` the first-seen times, and `details` the labels and base images. `candidates`
 //! combines them for a `query`, `bases` sums them by base image, and `reader` by asset. See
 //! `docs/decisions/033-triage.md`. `waivers` and `indirect` count what each waiver hides, `tickets`
 //! what remains of each ticket, and `ledger` how the findings change over time. `renames` follows
@@ -36,6 +36,7 @@ mod dates;
 mod details;
 mod entry;
 mod evidence;
+mod exposures;
 mod feed_update;
 mod filter;
 mod from_index;

@@ -10,12 +10,13 @@ use super::entry::Entry;
 use super::filter::{AssetFilter, FindingFilter};
 use super::group::{Group, Grouper};
 use super::open_name::under_open_name;
-use super::rating::{Priority, Rating};
+use super::rating::Priority;
 use super::record::Record;
 use super::row::{FindingRow, RowBuilder};
 use kedge_artifact::advisory::SeverityRank;
 use kedge_artifact::time::Timestamp;
 use kedge_estate::Numbers;
+use kedge_model::deadline::{Deadline, Preset};
 use std::cmp::{Ordering, Reverse};
 use std::collections::{BTreeMap, HashSet};
 
@@ -31,6 +32,8 @@ pub struct FindingQuery {
     pub limit: usize,
     /// If set, the result includes base images, and this function finds their successors.
     pub is_newer_tag: Option<IsNewerTag>,
+    /// Computes due dates as if the account had this preset, or none.
+    pub preview: Option<Option<Preset>>,
 }
 
 impl FindingQuery {
@@ -100,8 +103,9 @@ pub(super) struct Rank {
 
 impl Rank {
     #[inline]
-    pub(super) fn add(&mut self, rating: &Rating, is_running: bool, count: u64) {
-        self.priority = self.priority.max(rating.priority(is_running));
+    pub(super) fn add(&mut self, candidate: &Candidate<'_>, is_running: bool, count: u64) {
+        let rating = &candidate.entry.rating;
+        self.priority = self.priority.max(candidate.priority(is_running));
         self.severity = self.severity.max(rating.severity);
         self.epss = self.epss.max(rating.epss);
         self.count += count;
@@ -202,12 +206,12 @@ impl<'a> Pager<'a> {
         if !self.is_by_date() {
             return;
         }
-        let offset = match self.query.order == RowOrder::Due {
-            true => self.rows.selector.target_ms(candidate.entry, candidate.state),
-            false => Some(0),
+        let deadline = match self.query.order == RowOrder::Due {
+            true => self.rows.selector.deadline(candidate),
+            false => Some(Deadline { days: 0, latest_start: None }),
         };
         candidate.for_each_finding(|asset, first_seen| {
-            visit(asset, offset.map(|offset| Timestamp::from(first_seen.at()).plus_ms(offset)));
+            visit(asset, deadline.map(|deadline| deadline.due_at(first_seen.at().into())));
         });
     }
 
@@ -231,11 +235,10 @@ impl<'a> Pager<'a> {
             let (rank, _) = ranks[key(entry)].get_or_insert((Rank::default(), entry));
 
             // Looking for a running asset costs more than everything else here.
-            let may_rank_higher =
-                self.query.limit > 0 && entry.rating.priority(true) > rank.priority;
+            let may_rank_higher = self.query.limit > 0 && candidate.priority(true) > rank.priority;
             let is_running = may_rank_higher && candidate.is_in_any(&self.rows.running);
 
-            rank.add(&entry.rating, is_running, candidate.count);
+            rank.add(candidate, is_running, candidate.count);
             self.visit_dates(candidate, |_, date| rank.add_date(date));
         }
         let groups: Vec<(Rank, &Entry)> = ranks.into_iter().flatten().collect();
@@ -275,9 +278,8 @@ impl<'a> Pager<'a> {
             }
         } else {
             for candidate in self.selected() {
-                let rating = &candidate.entry.rating;
                 candidate
-                    .for_each_finding(|number, _| ranks[number as usize].add(rating, false, 1));
+                    .for_each_finding(|number, _| ranks[number as usize].add(candidate, false, 1));
                 self.visit_dates(candidate, |number, date| ranks[number as usize].add_date(date));
             }
         }
@@ -293,7 +295,7 @@ impl<'a> Pager<'a> {
         let mut all = vec![(Priority::default(), 0); self.grouper.is_running.len()];
 
         for candidate in self.selected() {
-            let priority = candidate.entry.rating.priority(false);
+            let priority = candidate.priority(false);
             let all = all.as_mut_slice();
             candidate.for_each_finding(move |number, _| {
                 let (highest, count) = &mut all[number as usize];
@@ -354,7 +356,7 @@ impl<'a> Pager<'a> {
         let mut ranked = Vec::new();
         for candidate in self.selected() {
             let mut rank = Rank::default();
-            rank.add(&candidate.entry.rating, candidate.is_in_any(&self.rows.running), 1);
+            rank.add(candidate, candidate.is_in_any(&self.rows.running), 1);
             ranked.push((rank, candidate));
         }
         if end < ranked.len() && !self.is_by_date() {
@@ -365,7 +367,7 @@ impl<'a> Pager<'a> {
     }
 
     fn compare_findings(&self, a: &(Rank, &Candidate<'a>), b: &(Rank, &Candidate<'a>)) -> Ordering {
-        let key = |it: &Candidate<'a>| (&it.entry.record, it.decision.map(|it| it.row.id));
+        let key = |it: &Candidate<'a>| (&it.entry.record, it.part());
         a.0.compare(&b.0, self.query.order).then_with(|| key(a.1).cmp(&key(b.1)))
     }
 
@@ -384,7 +386,7 @@ impl<'a> Pager<'a> {
                 let running = &assets & &self.rows.running;
                 for (is_running, assets) in [(false, assets - &running), (true, running)] {
                     let mut rank = Rank::default();
-                    rank.add(&candidate.entry.rating, is_running, 1);
+                    rank.add(candidate, is_running, 1);
                     rank.add_date(date);
                     parts.extend(
                         (!assets.is_empty()).then_some((rank, is_running, candidate, assets)),

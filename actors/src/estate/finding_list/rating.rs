@@ -4,7 +4,7 @@
 //! pointers to its record would take most of the query's time.
 
 use super::record::{Record, State};
-use kedge_artifact::advisory::SeverityRank;
+use kedge_artifact::advisory::{SeverityRank, Ssvc};
 
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Rating {
@@ -15,6 +15,7 @@ pub(super) struct Rating {
     pub(super) is_attacked: bool,
     pub(super) is_fixable: bool,
     pub(super) epss: Option<u32>,
+    pub(super) ssvc: Ssvc,
     /// The record's risk if an upgrade fixes the finding, or if the package must be removed.
     pub(super) removable_risk: u64,
 }
@@ -31,6 +32,7 @@ impl Rating {
             is_attacked: record.is_attacked(),
             is_fixable: record.is_fixable(),
             epss: record.epss,
+            ssvc: record.ssvc,
             removable_risk: if is_removable { record.risk.into() } else { 0 },
         }
     }
@@ -45,12 +47,16 @@ impl Rating {
 }
 
 /// The urgency of a finding. A greater value is more urgent. From the highest bit: whether it is
-/// attacked, whether it runs, its severity and its EPSS score.
+/// attacked, whether it is exposed, whether it runs, its severity and its EPSS score.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Priority(u64);
 
 impl Priority {
     pub(super) fn running_if(self, is_running: bool) -> Self {
-        Self(self.0 | u64::from(is_running) << 62)
+        Self(self.0 | u64::from(is_running) << 61)
+    }
+
+    pub(super) fn exposed_if(self, is_exposed: bool) -> Self {
+        Self(self.0 | u64::from(is_exposed) << 62)
     }
 }

@@ -17,6 +17,7 @@ use crate::usage::AssetsInUse;
 use kedge_artifact::advisory::AdvisorySource as _;
 use kedge_artifact::time::Timestamp;
 use kedge_estate::Numbers;
+use kedge_model::exposure::Assessment;
 use kedge_model::tokens::AccountName;
 use kedge_policy::Outcome;
 use std::collections::{HashMap, HashSet};
@@ -210,6 +211,11 @@ impl<'a> AssetReader<'a> {
     }
 
     #[must_use]
+    pub fn exposure(&self, asset: &Asset) -> Assessment {
+        self.cache.exposures.assessment(asset)
+    }
+
+    #[must_use]
     pub fn coverage(&self) -> AssetCoverage {
         AssetCoverage::new(self.cache, self.filter, &self.scope)
     }
@@ -285,7 +291,7 @@ impl<'a> AssetReader<'a> {
 
         for candidate in selector.candidates().iter().filter(|it| it.is_selected) {
             let Candidate { entry, state, .. } = candidate;
-            let overdue_before = selector.overdue_before(entry, *state);
+            let overdue_before = selector.overdue_before(selector.deadline(candidate));
             candidate.for_each_finding(|number, first_seen| {
                 let risk = &mut risks[positions[number as usize]];
                 risk.tally.add(&entry.rating, *state, 1, true);

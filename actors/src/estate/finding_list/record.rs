@@ -3,7 +3,7 @@
 //! A record has three parts, which change independently: the [`Match`] comes from the advisories, the
 //! [`Adjustment`] from statements, and the scores from EPSS.
 
-use kedge_artifact::advisory::{Epss, FixState, SeverityRank};
+use kedge_artifact::advisory::{Epss, FixState, SeverityRank, Ssvc};
 use kedge_artifact::finding::{Finding, Matches, Suppressed};
 use kedge_artifact::finding_identity::FindingIdentity;
 use kedge_artifact::package::PackageKind;
@@ -78,6 +78,9 @@ pub struct Match {
     scheme: String,
     /// The bits of the CVSS base score.
     cvss: Option<u64>,
+    pub(super) ssvc: Ssvc,
+    /// When the vulnerability entered the KEV catalog.
+    pub(super) listed_at: Option<Timestamp>,
     /// See [`RuleInput::match_hash`].
     rule_hash: u64,
 }
@@ -254,6 +257,8 @@ impl Match {
             scope: finding.scope.label(),
             scheme: scheme.clone(),
             cvss: risk::Facts::of(finding).cvss.map(f64::to_bits),
+            ssvc: finding.ssvc,
+            listed_at: finding.kev.as_ref().map(|kev| kev.added),
             rule_hash: RuleInput::match_hash(finding),
         }
     }

@@ -11,6 +11,7 @@ use super::record::{Record, State};
 use crate::checks::decisions::ActiveDecision;
 use kedge_estate::Numbers;
 use kedge_model::decision::Action;
+use kedge_model::exposure::Assessment;
 use std::sync::Arc;
 
 /// A group of findings, represented by its finding with the highest priority.
@@ -26,6 +27,8 @@ pub struct FindingRow {
     pub has_gaps: bool,
     /// The team of `asset`.
     pub team: String,
+    /// The exposure of `asset`.
+    pub exposure: Assessment,
     pub state: State,
     pub origin: Origin,
     /// The decisions that closed the finding, assigned it and created its latest ticket.
@@ -37,11 +40,14 @@ pub struct FindingRow {
     /// The version to advise; see the module `upgrades`.
     pub upgrade_to: String,
     pub dates: RowDates,
+    /// The inputs of the due date. Empty if the row has no open finding.
+    pub due_reason: String,
     pub tally: Tally,
     pub vulnerability_count: u64,
     pub package_count: u64,
     pub asset_count: u64,
     pub running_asset_count: u64,
+    pub exposed_asset_count: u64,
     /// The teams of the group's assets, in descending order of their number of assets.
     pub teams: Vec<String>,
     /// The vulnerability's summary.
@@ -80,9 +86,10 @@ impl<'a> RowBuilder<'a> {
         let (mut tally, mut dates) = (Tally::default(), RowDates::default());
         tally.add(&entry.rating, candidate.state, 1, true);
         for (_, first_seen) in entry.dates.of(&Numbers::from([number])) {
+            let deadline = self.selector.deadline(candidate);
             let mut share = Share::EMPTY;
-            share.add(first_seen, self.selector.overdue_before(entry, candidate.state), false);
-            dates.add(share, self.selector.target_ms(entry, candidate.state));
+            share.add(first_seen, self.selector.overdue_before(deadline), false);
+            dates.add(candidate, share, deadline);
         }
 
         let follow_ups = cache.overlay.follow_ups(&cache.table, entry, &Numbers::from([number]));
@@ -102,6 +109,7 @@ impl<'a> RowBuilder<'a> {
             asset: under_open_name(cache, number, [candidate]),
             has_gaps: self.with_gaps.contains(number),
             team: team.to_owned(),
+            exposure: cache.exposures.assessment(asset),
             state: candidate.state,
             origin: self.selector.origins.of(entry.package, number),
             closed_by: candidate.decision.cloned(),
@@ -110,11 +118,13 @@ impl<'a> RowBuilder<'a> {
             fixed_in: record.fixed_in.clone(),
             upgrade_to: String::new(),
             dates,
+            due_reason: self.due_reason(candidate, &dates),
             tally,
             vulnerability_count: 1,
             package_count: 1,
             asset_count: 1,
             running_asset_count: u64::from(self.running.contains(number)),
+            exposed_asset_count: u64::from(cache.exposures.exposed.contains(number)),
             teams: vec![team.to_owned()],
             title: String::new(),
             path: String::new(),
@@ -123,20 +133,31 @@ impl<'a> RowBuilder<'a> {
         }
     }
 
+    /// Without a due date, explains why the row's first finding has none.
+    fn due_reason(&self, first: &Candidate<'_>, dates: &RowDates) -> String {
+        let facts = dates.due_facts.or((first.state == State::Open).then(|| first.due_facts()));
+        facts.map(|facts| self.selector.schedule.explain(&facts, dates.due_at)).unwrap_or_default()
+    }
+
     pub(super) fn row(&self, group: Group<'_>) -> Option<FindingRow> {
         let (_, candidate) = group.first?;
         let assets = candidate.assets() & &group.assets;
-        let key = |number: &u32| (!self.running.contains(*number), self.name(*number));
+        let exposed = &self.selector.cache.exposures.exposed;
+        let key = |number: &u32| {
+            (!exposed.contains(*number), !self.running.contains(*number), self.name(*number))
+        };
         let first = self.finding(candidate, assets.iter().min_by_key(key)?, 0);
         let is_upgrade = self.selector.query.grouping == Grouping::Upgrade;
         Some(FindingRow {
             fixed_in: if is_upgrade { group.fixed_in } else { &first.record.fixed_in }.to_owned(),
             dates: group.dates,
+            due_reason: self.due_reason(candidate, &group.dates),
             tally: group.tally,
             vulnerability_count: group.vulnerabilities.count(),
             package_count: group.packages.count(),
             asset_count: group.assets.len(),
             running_asset_count: group.assets.intersection_len(&self.running),
+            exposed_asset_count: group.assets.intersection_len(exposed),
             teams: self.selector.cache.teams.ranked(&group.assets),
             ..first
         })

@@ -47,7 +47,7 @@ struct Header {
 
 impl Stored for Header {
     /// Increment on any change to the types of the header or of a part.
-    const VERSION: u8 = 2;
+    const VERSION: u8 = 3;
     const NAME: &'static str = "header of a findings table";
 }
 

@@ -221,6 +221,29 @@ impl Estate {
         })
         .await
     }
+
+    /// Returns the accepted risks in assets that have become exposed.
+    pub async fn exposed_risks(
+        &self,
+        account: &AccountName,
+        assets: AssetFilter,
+    ) -> Result<BTreeMap<WaiverId, ChangedRisk>, Fault> {
+        let (cache, _) = self.completed(account, &assets).await?;
+        let shared = Arc::clone(&self.indexer.shared);
+        let account = account.clone();
+
+        off_thread(move || {
+            let attribution = Attribution::new(&cache, &shared, &account)?;
+            let findings =
+                FindingFilter { states: vec![State::Accepted], ..FindingFilter::default() };
+            let query = FindingQuery { assets, findings, ..FindingQuery::default() };
+
+            let mut risks = BTreeMap::new();
+            add_risks(&mut risks, &attribution, &query, &Cause::Exposed)?;
+            Ok(risks)
+        })
+        .await
+    }
 }
 
 fn add_risks(

@@ -141,7 +141,7 @@ fn add(changed: &mut ChangedVulnerabilities, finding: &Finding) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use kedge_artifact::advisory::{Fix, Scope, SeverityRank};
+    use kedge_artifact::advisory::{Fix, Scope, SeverityRank, Ssvc};
     use kedge_artifact::finding::{MatchEvidence, MatchRule, PackageFinding, Risk};
     use kedge_artifact::package::{PackageId, PackageKind};
 
@@ -165,6 +165,7 @@ mod tests {
             published: None,
             epss: None,
             kev: None,
+            ssvc: Ssvc::default(),
             risk: Risk::default(),
             why: MatchEvidence {
                 rule: MatchRule::Distro,

@@ -19,7 +19,7 @@ use std::time::{Duration, Instant};
 
 use kedge_artifact::advisory::{
     Advisory, Affected, Fix, FixState, Level, Qualifiers, Range, RangeKind, Scope, Severity,
-    SeverityRank, SeverityScheme, Verdict, Vulnerability, VulnerabilityStatus,
+    SeverityRank, SeverityScheme, Ssvc, Verdict, Vulnerability, VulnerabilityStatus,
 };
 use kedge_artifact::distro::Distro;
 use kedge_artifact::package::{Package, PackageDetails, PackageId, PackageKind};
@@ -134,6 +134,7 @@ fn advisory(
             summary: "something can be made to do something else".into(),
             details: "x".repeat(600),
             cwes: vec!["CWE-79".into()],
+            ssvc: Ssvc::default(),
             references: Vec::new(),
             severities: vec![Severity {
                 scheme: SeverityScheme::Word,

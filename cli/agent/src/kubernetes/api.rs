@@ -222,6 +222,24 @@ impl Api {
         Ok(bytes)
     }
 
+    /// Returns the names of the installed API groups.
+    pub(super) async fn groups(&self) -> Result<Vec<String>, Error> {
+        #[derive(Deserialize)]
+        struct GroupList {
+            groups: Vec<Group>,
+        }
+
+        #[derive(Deserialize)]
+        struct Group {
+            name: String,
+        }
+
+        let bytes = self.body(self.get("apis", &[]).await?, PAGE_BYTES_MAX).await?;
+        let list: GroupList = serde_json::from_slice(&bytes)
+            .map_err(|error| self.malformed(format!("failed to parse the API groups: {error}")))?;
+        Ok(list.groups.into_iter().map(|group| group.name).collect())
+    }
+
     /// Reads a list page by page. Returns the resource version to watch from.
     pub(super) async fn list<T: DeserializeOwned>(
         &self,

@@ -2,7 +2,8 @@
 //! of megabytes.
 
 use super::controllers::{Controller, KINDS};
-use super::objects::{Metadata, Node as NodeObject, NodeInfo, Pod as PodObject};
+use super::objects::{Metadata, Node as NodeObject, NodeInfo, Pod as PodObject, PodSpec};
+use super::routing::{Entrance, Routing, Target};
 use crate::Route;
 use crate::limits::REPORT_GAP;
 use kedge_api::anchore::inventory::Labels;
@@ -32,6 +33,7 @@ pub(super) type Owner = (&'static str, Box<str>);
 #[derive(Debug)]
 pub(super) struct Template {
     pub(super) containers: Box<[Container]>,
+    pub(super) target: Target,
     round: u32,
 }
 
@@ -46,6 +48,7 @@ pub(super) struct Pod {
     pub(super) containers: Box<[Container]>,
     /// The containers that are not running.
     pub(super) declared: Box<[Container]>,
+    pub(super) target: Target,
     round: u32,
 }
 
@@ -57,6 +60,7 @@ pub(super) struct Namespace {
     /// By UID.
     pub(super) pods: HashMap<Box<str>, Pod>,
     pub(super) templates: HashMap<Owner, Template>,
+    pub(super) entrances: Vec<Entrance>,
     /// Whether the last report lacked a kind of controller.
     was_incomplete: bool,
     /// The index of the namespace's account in `Nodes::clients`.
@@ -91,6 +95,9 @@ pub(super) struct Cluster {
     pub(super) current: SyncState,
     /// Whether each kind of controller is readable. A kind is absent until its first list has ended.
     readable: BTreeMap<&'static str, bool>,
+    pub(super) routing: Routing,
+    /// The kinds of routes that were unreadable at the last [`Self::update_entrances`].
+    pub(super) unreadable_routes: Vec<&'static str>,
     texts: HashSet<Arc<str>>,
     route: Route,
     has_labels: bool,
@@ -104,6 +111,8 @@ impl Cluster {
             have_nodes_changed: false,
             current: SyncState::default(),
             readable: BTreeMap::new(),
+            routing: Routing::default(),
+            unreadable_routes: Vec::new(),
             texts: HashSet::new(),
             route,
             has_labels,
@@ -115,6 +124,13 @@ impl Cluster {
         if let Some(known) = self.texts.get(text) {
             return Arc::clone(known);
         }
+
+        // Drop unused strings instead of growing. The labels of each Job are unique.
+        if self.texts.len() == self.texts.capacity() {
+            self.texts.retain(|text| Arc::strong_count(text) > 1);
+            self.texts.reserve(self.texts.len());
+        }
+
         let fresh: Arc<str> = text.into();
         self.texts.insert(Arc::clone(&fresh));
         fresh
@@ -126,6 +142,27 @@ impl Cluster {
             name: self.intern(name),
             image: self.intern(image),
             digest: self.intern(digest),
+        }
+    }
+
+    fn target(&mut self, spec: &PodSpec, labels: Option<&Labels>) -> Target {
+        Target { labels: self.intern(&Target::encode(labels)), is_on_host: spec.is_on_host() }
+    }
+
+    /// Marks the namespaces as changed whose routes differ from those of their last report.
+    pub(super) fn update_entrances(&mut self) {
+        let unreadable = self.routing.unreadable_kinds();
+        let is_same = unreadable == self.unreadable_routes;
+        self.unreadable_routes = unreadable;
+        if !std::mem::take(&mut self.routing.has_changed) && is_same {
+            return;
+        }
+
+        let mut all = self.routing.entrances();
+        for (name, namespace) in &mut self.namespaces {
+            let entrances = all.remove(&**name).unwrap_or_default();
+            namespace.has_changed |= !is_same || entrances != namespace.entrances;
+            namespace.entrances = entrances;
         }
     }
 
@@ -142,6 +179,7 @@ impl Cluster {
         let labels = object.labels.unwrap_or_default();
         let is_same = *namespace.uid == *object.uid && namespace.labels == labels;
         namespace.has_changed |= !is_same;
+        self.routing.has_changed |= !is_same;
         (namespace.uid, namespace.labels) = (object.uid.into(), labels);
         (namespace.to, namespace.round, namespace.is_deleted) = (to, round, false);
     }
@@ -194,6 +232,7 @@ impl Cluster {
             return self.delete_pod(metadata);
         }
         let node = self.intern(object.node());
+        let target = self.target(&object.spec, metadata.labels.as_ref());
         let labels = metadata
             .labels
             .iter()
@@ -209,6 +248,7 @@ impl Cluster {
             owner: object.owner().map(|(kind, name)| (kind, name.into())),
             containers: running,
             declared,
+            target,
             round,
         };
         let known = namespace.pods.get(metadata.uid.as_str());
@@ -217,6 +257,7 @@ impl Cluster {
                 && known.declared == fresh.declared
                 && known.owner == fresh.owner
                 && known.node == fresh.node
+                && known.target == fresh.target
                 && known.labels == fresh.labels
         });
         namespace.has_changed |= !is_same;
@@ -238,24 +279,25 @@ impl Cluster {
             namespace.pods.retain(|_, pod| pod.round == round);
             namespace.has_changed |= namespace.pods.len() != before;
         }
-        // Drop unused interned strings.
-        self.texts.retain(|text| Arc::strong_count(text) > 1);
     }
 
     pub(super) fn put_controller(&mut self, kind: &'static str, object: &Controller, round: u32) {
         let metadata = &object.metadata;
         let Some(to) = (self.route)(&metadata.namespace) else { return };
-        let Some(spec) = object.active_template(kind) else {
+        let Some((spec, labels)) = object.active_template(kind) else {
             return self.delete_controller(kind, metadata);
         };
 
         let containers = spec.images().map(|(name, image)| self.container([name, image, "", ""]));
-        let template = Template { containers: containers.collect(), round };
+        let containers = containers.collect();
+        let template = Template { containers, target: self.target(spec, labels), round };
         let owner = (kind, metadata.name.as_str().into());
 
         let namespace = self.namespace_mut(&metadata.namespace, to);
         let known = namespace.templates.get(&owner);
-        namespace.has_changed |= known.is_none_or(|known| known.containers != template.containers);
+        namespace.has_changed |= known.is_none_or(|known| {
+            known.containers != template.containers || known.target != template.target
+        });
         namespace.templates.insert(owner, template);
     }
 
@@ -290,12 +332,13 @@ impl Cluster {
         unreadable.map(|(kind, _)| *kind).collect()
     }
 
-    /// Returns true if the required watches are up to date, and each kind of controller was tried.
+    /// Returns true if the required watches are up to date, and each other kind was tried.
     pub(super) fn is_current(&self) -> bool {
         self.current.namespaces
             && self.current.nodes
             && self.current.pods
             && self.readable.len() == KINDS.len()
+            && self.routing.has_tried_all()
     }
 
     /// Returns the namespaces that are due for a report, longest waiting first.

@@ -8,6 +8,7 @@ use super::objects::{Metadata, PodSpec};
 use crate::Logger;
 use futures::FutureExt as _;
 use futures::future::{BoxFuture, join_all};
+use kedge_api::anchore::inventory::Labels;
 use parking_lot::Mutex;
 use serde::Deserialize;
 
@@ -44,6 +45,8 @@ struct ControllerSpec {
 
 #[derive(Debug, Deserialize)]
 struct Template<T> {
+    #[serde(default)]
+    metadata: Option<Metadata>,
     spec: Option<T>,
 }
 
@@ -62,7 +65,7 @@ struct Condition {
 
 impl Controller {
     /// Returns `None` for a finished Job, and for a revision that its owner represents or has retired.
-    pub(super) fn active_template(&self, kind: &str) -> Option<&PodSpec> {
+    pub(super) fn active_template(&self, kind: &str) -> Option<(&PodSpec, Option<&Labels>)> {
         let is_inactive = match kind {
             "Job" => self.status.conditions.iter().flatten().any(|condition| {
                 condition.status == "True" && matches!(&*condition.r#type, "Complete" | "Failed")
@@ -78,8 +81,9 @@ impl Controller {
         }
 
         let job = self.spec.job_template.as_ref().and_then(|job| job.spec.as_ref());
-        let template = job.unwrap_or(&self.spec).template.as_ref().or(self.template.as_ref());
-        template?.spec.as_ref()
+        let template = job.unwrap_or(&self.spec).template.as_ref().or(self.template.as_ref())?;
+        let labels = template.metadata.as_ref().and_then(|metadata| metadata.labels.as_ref());
+        Some((template.spec.as_ref()?, labels))
     }
 }
 

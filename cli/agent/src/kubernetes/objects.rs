@@ -64,7 +64,7 @@ pub(super) struct NodeInfo {
 #[serde(default)]
 pub(super) struct Pod {
     pub(super) metadata: Metadata,
-    spec: PodSpec,
+    pub(super) spec: PodSpec,
     status: PodStatus,
 }
 
@@ -72,6 +72,7 @@ pub(super) struct Pod {
 #[serde(default, rename_all = "camelCase")]
 pub(super) struct PodSpec {
     node_name: String,
+    host_network: bool,
     containers: Vec<ContainerSpec>,
     init_containers: Vec<ContainerSpec>,
     ephemeral_containers: Vec<ContainerSpec>,
@@ -82,6 +83,13 @@ pub(super) struct PodSpec {
 struct ContainerSpec {
     name: String,
     image: String,
+    ports: Option<Vec<ContainerPort>>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct ContainerPort {
+    host_port: u32,
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -118,6 +126,13 @@ fn digest(image_id: &str) -> &str {
 }
 
 impl PodSpec {
+    /// Returns true if the pod can listen on an address of its node.
+    pub(super) fn is_on_host(&self) -> bool {
+        let containers = self.init_containers.iter().chain(&self.containers);
+        let mut ports = containers.flat_map(|container| container.ports.iter().flatten());
+        self.host_network || ports.any(|port| port.host_port > 0)
+    }
+
     /// Returns the name and image of each container. A template may leave an image blank.
     pub(super) fn images(&self) -> impl Iterator<Item = (&str, &str)> {
         let containers = self.init_containers.iter().chain(&self.containers);

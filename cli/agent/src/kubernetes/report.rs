@@ -2,10 +2,11 @@
 //! additional fields, which older nodes ignore.
 
 use super::cluster::{self, Cluster};
+use super::routing;
 use crate::limits::{PAUSE, REPORT_NAMESPACES, REPORT_PODS, REPORT_POLL_INTERVAL};
 use crate::nodes::FailureLog;
 use crate::{Logger, Nodes, now};
-use kedge_api::anchore::inventory::{Labels, PostKubernetesInventory};
+use kedge_api::anchore::inventory::{KubernetesRouting, Labels, PostKubernetesInventory};
 use parking_lot::Mutex;
 use serde::Serialize;
 use std::borrow::Cow;
@@ -31,6 +32,7 @@ struct Namespace<'a> {
     declared: BTreeSet<DeclaredImage<'a>>,
     unreadable_kinds: &'a [&'a str],
     is_deleted: bool,
+    routing: KubernetesRouting,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -200,6 +202,8 @@ fn ready(
     if std::mem::take(&mut cluster.have_nodes_changed) {
         *nodes_reported_at = None;
     }
+
+    cluster.update_entrances();
     let names = take(cluster, interval)?;
     let unreadable_kinds = cluster.unreadable_kinds();
     let mut report = Report {
@@ -222,6 +226,7 @@ fn ready(
             declared: declared_images(namespace, &unreadable_kinds),
             unreadable_kinds: &unreadable_kinds,
             is_deleted: namespace.is_deleted,
+            routing: routing::of_namespace(namespace, &cluster.unreadable_routes),
         });
 
         for (pod_uid, pod) in namespace.pods.iter().filter(|(_, pod)| !pod.containers.is_empty()) {
@@ -315,6 +320,7 @@ mod tests {
         for (kind, _, _) in super::super::controllers::KINDS {
             cluster.set_readable(kind, true);
         }
+        cluster.routing.set_all_readable();
     }
 
     fn cluster_with_deployment() -> Cluster {

@@ -31,6 +31,11 @@ pub(super) fn of(group: FindingGrouping) -> Vec<Column<FindingRow>> {
     if group == FindingGrouping::Upgrade {
         columns.push(wide("RISK REMOVED", |row| format!("{:.1}", row.risk_removed).into()));
     }
+
+    columns.extend([
+        wide("EXPOSED", |row: &FindingRow| count(row.exposed_asset_count)),
+        wide("DUE REASON", |row| row.due_reason.as_str().into()),
+    ]);
     columns
 }
 

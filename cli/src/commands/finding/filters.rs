@@ -11,6 +11,7 @@ use kedge_api::kedge::finding_list::{
     ALL_STATES, AssetKind, AssetScope, FindingGrouping, FindingOrder, FindingOrigin, FindingState,
     ListFindingsQuery,
 };
+use kedge_api::kedge::triage::{Exposure, TargetPreset};
 use kedge_artifact::advisory::SeverityRank;
 use kedge_client::Client;
 use serde::de::DeserializeOwned;
@@ -135,6 +136,9 @@ struct FindingFilters {
     /// Select only findings that are open after their due date; =false excludes them
     #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true", require_equals = true, action = ArgAction::Set)]
     overdue: Option<bool>,
+    /// Preview the due dates of this preset of remediation targets
+    #[arg(long, value_name = "PRESET", value_parser = choice::<TargetPreset>(PRESETS))]
+    preset: Option<TargetPreset>,
     /// Filter by assignee; none selects unassigned findings
     #[arg(long, value_name = "NAME", value_parser = not_blank)]
     assignee: Option<String>,
@@ -161,6 +165,9 @@ pub(crate) struct AssetFilters {
     /// Select only images that agents report as running; =false excludes them
     #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true", require_equals = true, action = ArgAction::Set)]
     running: Option<bool>,
+    /// Filter by whether the internet can reach a workload with the asset
+    #[arg(long, value_name = "EXPOSURE", value_parser = choice::<Exposure>(EXPOSURES))]
+    exposure: Option<Exposure>,
     /// Select only images that run in this cluster
     #[arg(long, value_name = "NAME")]
     cluster: Option<String>,
@@ -229,6 +236,7 @@ impl AssetFilters {
             label: self.label,
             application: self.application,
             running: self.running,
+            exposure: self.exposure,
             cluster: self.cluster,
             namespace: self.namespace,
             repository: self.repository,
@@ -240,6 +248,9 @@ impl AssetFilters {
         }
     }
 }
+
+pub(crate) const EXPOSURES: &[&str] = &["exposed", "internal", "unknown"];
+pub(super) const PRESETS: &[&str] = &["bod-26-04", "none"];
 
 /// Parses one of the JSON names of an API enum.
 pub(crate) fn choice<T>(names: &'static [&'static str]) -> impl TypedValueParser<Value = T>
@@ -284,6 +295,7 @@ fn query(findings: FindingFilters, assets: AssetFilters) -> ListFindingsQuery {
         max_age_days: findings.max_age_days,
         min_age_days: findings.min_age_days,
         overdue: findings.overdue,
+        preset: findings.preset,
         assignee: findings.assignee,
         decision: findings.decision,
         waiver: findings.waiver,
@@ -291,6 +303,7 @@ fn query(findings: FindingFilters, assets: AssetFilters) -> ListFindingsQuery {
         label: assets.label,
         application: assets.application,
         running: assets.running,
+        exposure: assets.exposure,
         cluster: assets.cluster,
         namespace: assets.namespace,
         repository: assets.repository,

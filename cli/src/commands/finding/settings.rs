@@ -1,13 +1,20 @@
-//! `kedgectl finding settings`: remediation targets and the approval setting.
+//! `kedgectl finding settings`: remediation targets, exposure rules and the approval setting.
 
+use super::filters::{PRESETS, choice};
 use crate::Session;
 use crate::exit::Failure;
 use crate::output::list::ListOutput;
 use crate::output::table::Cell;
 use crate::text;
 use clap::{ArgAction, Args};
-use kedge_api::kedge::triage::{GetTriageSettings, PutTriageSettings, TargetDays, TriageSettings};
+use kedge_api::kedge::finding_list::{ListFindings, ListFindingsQuery};
+use kedge_api::kedge::triage::{
+    ExposureRule, ExposureSettings, GetExposureSettings, GetTriageSettings, PutExposureSettings,
+    PutTriageSettings, TargetDays, TargetPreset, TriageSettings,
+};
 use kedge_api::kedge::waivers::EndVexExemption;
+use kedge_client::{Client, Error};
+use serde::Serialize;
 
 #[derive(Debug, Args)]
 pub(crate) struct SettingsArgs {
@@ -26,6 +33,12 @@ pub(crate) struct SettingsArgs {
     /// Set the days to fix a low finding, or none
     #[arg(long, value_name = "DAYS", value_parser = days)]
     low_days: Option<Days>,
+    /// Set due dates from exploitation, exposure and SSVC ratings instead of these days
+    #[arg(long, value_name = "PRESET", value_parser = choice::<TargetPreset>(PRESETS))]
+    preset: Option<TargetPreset>,
+    /// Replace the exposure rules, such as internal:cluster=prod,namespace=batch-*; repeatable, or none
+    #[arg(long, value_name = "RULE", value_parser = rule)]
+    exposure_rule: Vec<Rule>,
     /// Require a second user's approval to close findings; =false disables approval
     #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true", require_equals = true, action = ArgAction::Set)]
     require_approval: Option<bool>,
@@ -48,8 +61,79 @@ fn days(text: &str) -> Result<Days, String> {
     days.map(|days| Days(Some(days))).map_err(|_| "use a number of days, or none".to_owned())
 }
 
+/// `None` adds no rule, so that it alone removes all.
+#[derive(Debug, Clone)]
+struct Rule(Option<ExposureRule>);
+
+fn rule(text: &str) -> Result<Rule, String> {
+    Ok(Rule(if text == "none" { None } else { Some(text.parse()?) }))
+}
+
+/// Without a preset and rules, this is the body of the triage settings.
+#[derive(Serialize)]
+struct AllSettings {
+    #[serde(flatten)]
+    triage: TriageSettings,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    preset: Option<TargetPreset>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    exposure_rules: Vec<ExposureRule>,
+}
+
+async fn overdue_count(client: &Client, preset: TargetPreset) -> Result<u64, Failure> {
+    let query = ListFindingsQuery {
+        overdue: Some(true),
+        preset: Some(preset),
+        limit: Some(0),
+        ..ListFindingsQuery::default()
+    };
+    Ok(client.call(ListFindings { query }).await?.finding_count)
+}
+
+async fn update_exposure(
+    session: &Session,
+    client: &Client,
+    args: &SettingsArgs,
+) -> Result<ExposureSettings, Failure> {
+    let is_read_only = args.preset.is_none() && args.exposure_rule.is_empty();
+    let stored = match client.call(GetExposureSettings {}).await {
+        // Nodes before 0.27 lack the route.
+        Err(Error::Refused(refusal)) if is_read_only && refusal.status == 404 => {
+            return Ok(ExposureSettings { preset: TargetPreset::None, rules: Vec::new() });
+        }
+        stored => stored?,
+    };
+
+    let mut body =
+        ExposureSettings { preset: args.preset.unwrap_or(stored.preset), ..stored.clone() };
+    if !args.exposure_rule.is_empty() {
+        body.rules = args.exposure_rule.iter().filter_map(|rule| rule.0.clone()).collect();
+    }
+    if body == stored {
+        return Ok(stored);
+    }
+
+    if body.preset != stored.preset {
+        let before = overdue_count(client, stored.preset).await?;
+        let after = overdue_count(client, body.preset).await?;
+        let preset = body.preset.as_str();
+        session.ui.note(&format!(
+            "overdue findings: {before} now, {after} with the preset {preset}; to list them, run \
+             'kedgectl finding list --overdue --preset {preset}'"
+        ));
+        session.confirm("change the due dates of all findings?")?;
+    }
+
+    let updated = client.call(PutExposureSettings { body }).await?;
+    session.ui.note("updated the exposure settings");
+    Ok(updated)
+}
+
 pub(super) async fn run(session: &Session, args: &SettingsArgs) -> Result<(), Failure> {
     let client = session.client()?;
+    let ExposureSettings { preset, rules } = update_exposure(session, &client, args).await?;
+    let preset = Some(preset).filter(|preset| *preset != TargetPreset::None);
+
     let mut settings = client.call(GetTriageSettings {}).await?;
     let or = |new: Option<Days>, current| new.map_or(current, |days| days.0);
     let current = settings.target_days;
@@ -78,7 +162,7 @@ pub(super) async fn run(session: &Session, args: &SettingsArgs) -> Result<(), Fa
             .into()
     };
     let TargetDays { exploited, critical, high, medium, low } = settings.target_days;
-    let facts = vec![
+    let mut facts = vec![
         ("exploited", target(exploited)),
         ("critical", target(critical)),
         ("high", target(high)),
@@ -86,5 +170,11 @@ pub(super) async fn run(session: &Session, args: &SettingsArgs) -> Result<(), Fa
         ("low", target(low)),
         ("approval", if settings.require_approval { "required" } else { "not required" }.into()),
     ];
-    args.output.object(session.out, "TriageSettings", &settings, facts)
+    facts.extend(
+        preset.map(|it| ("preset", format!("{} (replaces the days above)", it.as_str()).into())),
+    );
+    facts.extend(rules.iter().map(|rule| ("exposure rule", rule.to_string().into())));
+
+    let all = AllSettings { triage: settings, preset, exposure_rules: rules };
+    args.output.object(session.out, "TriageSettings", &all, facts)
 }

@@ -1,12 +1,13 @@
 //! Runtime inventory of Kubernetes and ECS: agent reports and queries.
 
+use crate::kedge::triage::Exposure;
 use crate::query::{limit, page_number};
 use crate::routes::Access::InAccount;
 use crate::routes::{ApiFamily, Body, Repeat};
 use kedge_artifact::time::Timestamp;
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 #[cfg(test)]
 use utoipa::{IntoParams, ToSchema};
 
@@ -178,6 +179,33 @@ pub struct KubernetesInventoryNamespace {
     /// Whether the namespace was deleted, so that no template remains. A kedge extension.
     #[serde(default)]
     pub is_deleted: bool,
+    /// Without it, the exposure of the namespace's workloads is unknown. A kedge extension.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub routing: Option<KubernetesRouting>,
+}
+
+/// The routes from outside the cluster into a namespace.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
+pub struct KubernetesRouting {
+    /// Kinds that the agent cannot read. If there are any, a workload without a route is not internal.
+    pub unreadable_kinds: Vec<String>,
+    pub routes: Vec<KubernetesRoute>,
+}
+
+/// A load balancer, an Ingress or another way to some pods.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
+pub struct KubernetesRoute {
+    #[cfg_attr(test, schema(inline))]
+    pub exposure: Exposure,
+    /// For example, `Ingress shop/web, host shop.example.com`.
+    pub description: String,
+    /// The class of the Ingress or Gateway. Empty for other routes.
+    pub class: String,
+    pub pod_uids: BTreeSet<String>,
+    /// The image references in those pods, and in the templates that the route selects.
+    pub images: BTreeSet<String>,
 }
 
 /// A container in a controller's template, or a container of an unfinished pod that is not running.

@@ -2,6 +2,7 @@
 
 use crate::kedge::finding_list::{AssetKind, AssetScope};
 use crate::kedge::summary::FindingCounts;
+use crate::kedge::triage::Exposure;
 use crate::query::{flag, list};
 use crate::routes::Access::InAccount;
 use crate::routes::ApiFamily;
@@ -45,6 +46,9 @@ pub struct ListAssetsQuery {
     /// Filter by whether agents report the asset as running.
     #[serde(default, deserialize_with = "flag")]
     pub running: Option<bool>,
+    /// Filter by whether the internet can reach a workload with the asset.
+    #[cfg_attr(test, param(inline))]
+    pub exposure: Option<Exposure>,
     /// Comma-separated teams. `none` selects the assets without a team.
     #[serde(default, deserialize_with = "list")]
     #[cfg_attr(test, param(value_type = Option<String>))]
@@ -227,6 +231,13 @@ pub struct AssetRow {
     pub overdue_count: Option<u64>,
     /// Number of running containers. 0 if the caller may not list the inventory.
     pub containers: u64,
+    /// The greatest exposure of the asset's workloads. Omitted if the caller may not list the inventory.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schema(inline))]
+    pub exposure: Option<Exposure>,
+    /// The route or rule that determines `exposure`. Omitted if no workload uses the asset.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub exposure_reason: String,
     /// The clusters in which the image runs, sorted.
     pub clusters: Vec<String>,
     /// `none` if no rule assigns the asset to a team.

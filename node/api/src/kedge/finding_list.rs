@@ -2,6 +2,7 @@
 
 use crate::kedge::assets::AssetVerdict;
 use crate::kedge::summary::FindingCounts;
+use crate::kedge::triage::{Exposure, TargetPreset};
 use crate::query::{flag, list};
 use crate::routes::Access::InAccount;
 use crate::routes::ApiFamily;
@@ -77,6 +78,9 @@ pub struct ListFindingsQuery {
     /// Filter by whether the finding is open after its due date.
     #[serde(default, deserialize_with = "flag")]
     pub overdue: Option<bool>,
+    /// Computes due dates with this preset instead of the account's, as a preview.
+    #[cfg_attr(test, param(inline))]
+    pub preset: Option<TargetPreset>,
     /// Return only findings with this assignee, or `none` for unassigned findings.
     pub assignee: Option<String>,
     /// Return only findings that the active decision with this ID covers.
@@ -95,6 +99,9 @@ pub struct ListFindingsQuery {
     /// Filter by whether agents report the asset as running.
     #[serde(default, deserialize_with = "flag")]
     pub running: Option<bool>,
+    /// Filter by whether the internet can reach a workload with the asset.
+    #[cfg_attr(test, param(inline))]
+    pub exposure: Option<Exposure>,
     /// Return only images that run in this cluster.
     pub cluster: Option<String>,
     /// Return only images that run in this Kubernetes namespace.
@@ -399,6 +406,9 @@ pub struct FindingRow {
     /// The earliest due date of the group's open findings. Omitted if no target applies.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub due_at: Option<Timestamp>,
+    /// The target and the inputs that give `due_at`, or no due date. Omitted without an open finding.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub due_reason: String,
     /// Number of the group's open findings that are past their due date.
     pub overdue_count: u64,
     /// Number of matching findings in the group.
@@ -415,6 +425,9 @@ pub struct FindingRow {
     pub asset_count: u64,
     /// Number of the group's assets that are running.
     pub running_asset_count: u64,
+    /// Number of the group's assets that are exposed. 0 if the caller may not list the inventory.
+    #[serde(default)]
+    pub exposed_asset_count: u64,
     /// The sum of the risk scores of the group's matching findings that have a fix or are malicious.
     #[serde(default)]
     pub risk_removed: f64,
@@ -478,6 +491,13 @@ pub struct RowAsset {
     pub current: bool,
     /// Number of running containers. 0 if the caller may not list the inventory.
     pub containers: u64,
+    /// The greatest exposure of the asset's workloads. Omitted if the caller may not list the inventory.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schema(inline))]
+    pub exposure: Option<Exposure>,
+    /// The route or rule that determines `exposure`. Omitted if no workload uses the asset.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub exposure_reason: String,
     /// Latest verdict of the active policy. Omitted if there is none, and for older sources and SBOMs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, schema(inline))]

@@ -20,6 +20,14 @@ operations! {
     PutTriageSettings: PUT "/kedge/v1/triage-settings", InAccount(Permission::UpdatePolicy),
         body: TriageSettings => TriageSettings;
 
+    /// Get the exposure rules and the preset of remediation targets
+    GetExposureSettings: GET "/kedge/v1/exposure-settings", InAccount(Permission::ListImages)
+        => ExposureSettings;
+
+    /// Replace the exposure rules and the preset of remediation targets
+    PutExposureSettings: PUT "/kedge/v1/exposure-settings", InAccount(Permission::UpdatePolicy),
+        body: ExposureSettings => ExposureSettings;
+
     /// List saved views
     ListViews: GET "/kedge/v1/views", InAccount(Permission::ListImages) => ViewList;
 
@@ -66,6 +74,108 @@ pub struct TargetDays {
     pub medium: Option<u32>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub low: Option<u32>,
+}
+
+states! {
+    /// Whether the internet can reach a workload, according to declared routing and the account's
+    /// rules. This is not a network test.
+    Exposure { Exposed = "exposed", Internal = "internal", Unknown = "unknown" }
+}
+
+states! {
+    /// The exposure that a rule sets.
+    RuleExposure { Exposed = "exposed", Internal = "internal" }
+}
+
+states! {
+    /// `bod-26-04` sets due dates from known exploitation, exposure and SSVC ratings, after CISA's
+    /// directive of that name. With `none`, the `target_days` of the triage settings apply.
+    TargetPreset { None = "none", Bod2604 = "bod-26-04" }
+}
+
+/// An account's exposure rules, and the preset that uses exposure.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
+#[serde(deny_unknown_fields)]
+pub struct ExposureSettings {
+    #[cfg_attr(test, schema(inline))]
+    pub preset: TargetPreset,
+    /// The first rule that matches overrides what the agent reports.
+    pub rules: Vec<ExposureRule>,
+}
+
+/// All conditions that are set must match, and at least one must be set. In each, `*` matches any text.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
+#[serde(deny_unknown_fields)]
+pub struct ExposureRule {
+    #[cfg_attr(test, schema(inline))]
+    pub exposure: RuleExposure,
+    /// The name of a Kubernetes cluster, or the ARN of an ECS cluster.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub cluster: String,
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub namespace: String,
+    /// The class of an Ingress or a Gateway. The rule then overrides only the routes of that class.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub ingress_class: String,
+    /// With or without the host. Alone, it also matches assets that no workload uses.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub repository: String,
+}
+
+impl std::fmt::Display for ExposureRule {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let conditions = [
+            ("cluster", &self.cluster),
+            ("namespace", &self.namespace),
+            ("ingress-class", &self.ingress_class),
+            ("repository", &self.repository),
+        ];
+        let set = conditions.into_iter().filter(|(_, pattern)| !pattern.is_empty());
+        let texts: Vec<_> = set.map(|(name, pattern)| format!("{name}={pattern}")).collect();
+
+        write!(f, "{}:{}", self.exposure.as_str(), texts.join(","))
+    }
+}
+
+impl std::str::FromStr for ExposureRule {
+    type Err = String;
+
+    /// Parses a text such as `internal:cluster=prod,namespace=batch-*`.
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let invalid = || {
+            format!(
+                "invalid exposure rule '{text}': use exposed:KEY=PATTERN or internal:KEY=PATTERN, \
+                 with one or more of the keys cluster, namespace, ingress-class and repository"
+            )
+        };
+        let (exposure, conditions) = match text.trim().split_once(':') {
+            Some(("exposed", conditions)) => (RuleExposure::Exposed, conditions),
+            Some(("internal", conditions)) => (RuleExposure::Internal, conditions),
+            Some(_) | None => return Err(invalid()),
+        };
+
+        let [cluster, namespace, ingress_class, repository] = Default::default();
+        let mut rule = Self { exposure, cluster, namespace, ingress_class, repository };
+        for condition in conditions.split(',') {
+            let (key, pattern) = condition.split_once('=').ok_or_else(invalid)?;
+            let field = match key.trim() {
+                "cluster" => &mut rule.cluster,
+                "namespace" => &mut rule.namespace,
+                "ingress-class" => &mut rule.ingress_class,
+                "repository" => &mut rule.repository,
+                _ => return Err(invalid()),
+            };
+
+            // An unset variable in a script must not widen the rule.
+            if pattern.trim().is_empty() || !field.is_empty() {
+                return Err(invalid());
+            }
+            pattern.trim().clone_into(field);
+        }
+        Ok(rule)
+    }
 }
 
 /// Body of `PUT /kedge/v1/views/{name}`.
@@ -135,4 +245,21 @@ pub struct NotifiedTeam {
     pub asset_count: u64,
     /// Names of the team's enabled notification endpoints. Without any, nothing is sent.
     pub endpoints: Vec<String>,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_rule_is_parsed_from_its_text() {
+        let text = "internal:cluster=arn:aws:ecs:*:cluster/batch,repository=shop/*";
+        assert_eq!(text.parse::<ExposureRule>().unwrap().to_string(), text);
+
+        for text in
+            ["internal", "unknown:cluster=a", "internal:cluster=a,namespace=", "exposed:team=a"]
+        {
+            assert!(text.parse::<ExposureRule>().is_err(), "{text}");
+        }
+    }
 }

@@ -208,6 +208,9 @@ pub struct WaiverReview {
     // Older clients would reject a new value of `ReviewCause`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub renames: Vec<PackageRename>,
+    /// The vulnerabilities whose assets have become exposed. Omitted if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub exposed: Vec<String>,
     /// The teams of the affected assets.
     pub teams: Vec<String>,
 }
@@ -217,7 +220,9 @@ impl WaiverReview {
     #[must_use]
     pub fn summary(&self) -> String {
         let changes = self.changes.iter().map(FactChange::description);
-        let mut texts = changes.chain(self.renames.iter().map(PackageRename::description));
+        let exposed = self.exposed.iter().map(|id| format!("{id} is now in an exposed workload"));
+        let renames = self.renames.iter().map(PackageRename::description);
+        let mut texts = changes.chain(exposed).chain(renames);
 
         let Some(text) = texts.next() else { return String::new() };
         match texts.count() {

@@ -2,6 +2,7 @@
 
 use crate::kedge::assets::{AssetVerdict, VerdictTotals};
 use crate::kedge::summary::FindingCounts;
+use crate::kedge::triage::Exposure;
 use crate::query::{flag, list};
 use crate::routes::Access::InAccount;
 use crate::routes::ApiFamily;
@@ -38,6 +39,9 @@ pub struct ListWorkloadsQuery {
     /// unchecked images.
     #[serde(default, deserialize_with = "flag")]
     pub exploited: Option<bool>,
+    /// Filter by whether the internet can reach the workload.
+    #[cfg_attr(test, param(inline))]
+    pub exposure: Option<Exposure>,
     /// Comma-separated teams, of which one must own an image of the workload. `none` selects the
     /// images without a team.
     #[serde(default, deserialize_with = "list")]
@@ -137,6 +141,13 @@ pub struct WorkloadRow {
     pub overdue_count: Option<u64>,
     /// The open finding with the highest priority.
     pub top_finding: Option<TopFinding>,
+    /// Omitted by nodes before 0.27.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schema(inline))]
+    pub exposure: Option<Exposure>,
+    /// The route or rule that determines `exposure`.
+    #[serde(default)]
+    pub exposure_reason: String,
     /// Number of pods or ECS tasks.
     pub pod_count: u64,
     /// The teams of the images, sorted. `none` stands for images without a team.

@@ -30,6 +30,7 @@ const READS: &[&str] = &[
     "/kedge/v1/summary",
     "/kedge/v1/teams",
     "/kedge/v1/triage-settings",
+    "/kedge/v1/exposure-settings",
     "/kedge/v1/views",
     "/kedge/v1/waivers",
     "/kedge/v1/waivers/{waiver}",

@@ -5,6 +5,7 @@ use super::passing::PassingSample;
 use super::window::Window;
 use crate::Context;
 use crate::error::AppError;
+use crate::findings::exposure::to_fields;
 use crate::findings::list::{Reader, UPDATING, to_finding_counts, to_kind};
 use crate::handler::Handlers;
 use crate::identity::Identity;
@@ -47,6 +48,7 @@ struct Listing {
     verdict: Option<AssetVerdict>,
     status: Option<AssetStatus>,
     exploited: Option<bool>,
+    sees_workloads: bool,
     by_repository: bool,
     order: AssetOrder,
     window: Window,
@@ -70,6 +72,7 @@ async fn list_assets(
         status,
         exploited,
         running,
+        exposure,
         team,
         base,
         distro,
@@ -89,6 +92,7 @@ async fn list_assets(
         assets,
         exploited,
         running,
+        exposure,
         team,
         base,
         cluster,
@@ -101,8 +105,10 @@ async fn list_assets(
         limit,
         ..ListFindingsQuery::default()
     };
-    let query = Reader::of_caller(cx, caller).await?.query(cx, shared).await?;
+    let reader = Reader::of_caller(cx, caller).await?;
+    let query = reader.query(cx, shared).await?;
     let listing = Listing {
+        sees_workloads: reader.sees_workloads(cx),
         kind: query.assets.kind,
         assets: AssetFilter { kind: None, ..query.assets },
         text: lowercase(text),
@@ -280,6 +286,9 @@ impl Listing {
         let places = places.filter(|place| place.is_running);
         let mut clusters: Vec<String> = places.map(|place| place.cluster.clone()).collect();
         clusters.dedup();
+
+        let (exposure, exposure_reason) =
+            to_fields(self.sees_workloads.then(|| reader.exposure(asset)));
         AssetRow {
             id: asset.id(),
             kind: to_kind(asset.kind),
@@ -303,6 +312,8 @@ impl Listing {
             findings: risk.map(|it| to_finding_counts(&it.tally, reader.has_kev_data)),
             overdue_count: risk.map(|it| it.overdue_count),
             containers,
+            exposure,
+            exposure_reason,
             clusters,
             team: state.team.to_owned(),
             distro: asset.distro.clone(),

@@ -8,6 +8,7 @@ pub(crate) use query::{Reader, normalize};
 use crate::Context;
 use crate::assets::list::to_verdict;
 use crate::error::AppError;
+use crate::findings::exposure::to_fields;
 use crate::handler::Handlers;
 use crate::identity::Identity;
 use crate::runtime::inventory::running::placement_warning;
@@ -57,9 +58,10 @@ pub(crate) async fn page(
     let list = cx.system().estate().findings(&reader.account, query.clone()).await?;
     let (page, coverage) = (&list.page, &list.coverage);
     let end = query.offset.saturating_add(page.rows.len() as u64);
+    let sees_workloads = reader.sees_workloads(cx);
     let rows = cx.handle().read(|view| {
         let convert = |row: &FindingRow| {
-            let mut converted = to_row(row, &query.assets, list.has_kev_data);
+            let mut converted = to_row(row, &query.assets, list.has_kev_data, sees_workloads);
             if let Some(decision) = converted.ticket {
                 converted.ticket_issue = super::tickets::issue(view, &reader.account, decision)?;
             }
@@ -217,7 +219,12 @@ const fn to_coverage(coverage: &AssetCoverage, has_data: bool) -> api::AssetCove
     }
 }
 
-fn to_row(row: &FindingRow, filter: &AssetFilter, has_kev_data: bool) -> api::FindingRow {
+fn to_row(
+    row: &FindingRow,
+    filter: &AssetFilter,
+    has_kev_data: bool,
+    sees_workloads: bool,
+) -> api::FindingRow {
     let (record, asset) = (&*row.record, &row.asset);
     let containers = filter.containers.get(&asset.digest).copied();
     let assignee = row.assignment.as_ref().and_then(|it| match &it.row.action {
@@ -227,6 +234,8 @@ fn to_row(row: &FindingRow, filter: &AssetFilter, has_kev_data: bool) -> api::Fi
         Action::Accept | Action::NotAffected(_) | Action::Ticket(_) => None,
     });
     let (closed_by, first_seen) = (row.closed_by.as_ref(), row.dates.first_seen);
+    let (exposure, exposure_reason) = to_fields(sees_workloads.then(|| row.exposure.clone()));
+
     api::FindingRow {
         key: row.key.clone(),
         vulnerability: to_vulnerability(record, &row.title),
@@ -245,6 +254,8 @@ fn to_row(row: &FindingRow, filter: &AssetFilter, has_kev_data: bool) -> api::Fi
             team: row.team.clone(),
             current: asset.is_current() || containers.is_some(),
             containers: containers.unwrap_or(0),
+            exposure,
+            exposure_reason,
             verdict: asset.verdict().map(|verdict| to_verdict(verdict.outcome(row.has_gaps))),
             last_verdict: None,
         },
@@ -260,6 +271,7 @@ fn to_row(row: &FindingRow, filter: &AssetFilter, has_kev_data: bool) -> api::Fi
         first_seen: first_seen.map(|it| it.at().into()),
         first_seen_estimated: first_seen.is_some_and(|it| it.is_estimate()),
         due_at: row.dates.due_at,
+        due_reason: row.due_reason.clone(),
         overdue_count: row.dates.overdue_count,
         finding_count: row.tally.total(),
         findings: to_finding_counts(&row.tally, has_kev_data),
@@ -268,6 +280,7 @@ fn to_row(row: &FindingRow, filter: &AssetFilter, has_kev_data: bool) -> api::Fi
         package_count: row.package_count,
         asset_count: row.asset_count,
         running_asset_count: row.running_asset_count,
+        exposed_asset_count: if sees_workloads { row.exposed_asset_count } else { 0 },
         risk_removed: to_risk(row.tally.removable_risk),
     }
 }

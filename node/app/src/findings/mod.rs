@@ -17,6 +17,7 @@ pub(crate) mod checks;
 mod corrections;
 mod decisions;
 mod exceptions;
+pub(crate) mod exposure;
 pub(crate) mod fix_plan;
 mod fixes;
 pub(crate) mod list;

@@ -1,7 +1,7 @@
 //! Triage settings, saved views, and messages to teams.
 
 use super::list::{self, Reader};
-use super::notices;
+use super::{exposure, notices};
 use crate::Context;
 use crate::error::AppError;
 use crate::handler::Handlers;
@@ -27,6 +27,8 @@ pub(crate) fn handlers() -> Handlers<Operations> {
     Handlers::new()
         .add(get_triage_settings)
         .add(put_triage_settings)
+        .add(exposure::get_settings)
+        .add(exposure::put_settings)
         .add(list_views)
         .add(put_view)
         .add(delete_view)

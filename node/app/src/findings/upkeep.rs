@@ -1,6 +1,7 @@
 //! The leader's background task for triage. It announces new findings to teams and saved views, records
 //! first-seen times, requests reviews of accepted risks, and updates tickets.
 
+mod exposed;
 mod reviews;
 
 use super::list::Reader;
@@ -91,13 +92,14 @@ fn node(cx: &Context) -> Caller {
 async fn follow_findings(cx: &Context, account: &AccountName) -> Result<(), AppError> {
     let reader = Reader::of_account(cx, account).await?;
     let reopened = reviews::announce_reopened(cx, &reader).await;
+    let exposed = exposed::announce(cx, &reader).await;
     let followed = tickets::follow(cx, &reader).await;
 
     // The hourly task continues the ledger, which should cover a new account's first hour too.
     if cx.handle().read(|view| ledger::baseline(view, account))?.is_none() {
         cx.system().estate().advance_ledger(account, &reader.assets).await?;
     }
-    reopened.and(followed)
+    reopened.and(exposed).and(followed)
 }
 
 async fn record_sightings(cx: &Context, account: &AccountName) -> Result<(), AppError> {
@@ -191,6 +193,7 @@ async fn rules(cx: &Context, reader: &Reader) -> Result<Vec<Rule>, AppError> {
         };
         let assets = &query.assets;
         let depends_on_running = assets.running.is_some()
+            || assets.exposure.is_some()
             || assets.among.is_some()
             || assets.teams.iter().any(by_workload);
         let (subject, endpoints) = (("view", view.name), view.endpoints);
@@ -229,9 +232,16 @@ async fn announce(
         return Ok(());
     }
     let (account, mut news) = (&reader.account, HashMap::new());
-    for Rule { subject: (kind, name), endpoints, mut query, depends_on_running } in
-        rules(cx, reader).await?
-    {
+    let rules = rules(cx, reader).await?;
+
+    // The mark of an image that has just started may not be stored yet.
+    if rules.iter().any(|rule| rule.query.assets.exposure.is_some()) {
+        cx.system().estate().mark_builds(account).await?;
+    }
+
+    for mut rule in rules {
+        let Rule { query, depends_on_running, .. } = &mut rule;
+        let depends_on_running = *depends_on_running;
         let needs_fix = query.findings.fixable == Some(true);
         let is_news = |it: Novelty| {
             it.is_new_or_worse
@@ -242,15 +252,33 @@ async fn announce(
             .entry((needs_fix, depends_on_running))
             .or_insert_with(|| Arc::new(changes.news(is_news)));
         query.findings.among = Some(Arc::clone(own));
+
+        exposed::omit_unannounced(cx, account, query)?;
+        rule.send(cx, account, None).await?;
+    }
+    Ok(())
+}
+
+impl Rule {
+    /// Sends the findings of the query, if there are any.
+    async fn send(
+        self,
+        cx: &Context,
+        account: &AccountName,
+        note: Option<String>,
+    ) -> Result<(), AppError> {
+        let Self { subject: (kind, name), endpoints, query, .. } = self;
         let message = format!("new findings for {kind} {name}");
-        let text =
-            Text { event: NEW_FINDINGS_EVENT, message, details: vec![(kind.to_owned(), name)] };
+        let note = note.map(|note| ("note".to_owned(), note));
+        let details = [(kind.to_owned(), name)].into_iter().chain(note).collect();
+
+        let text = Text { event: NEW_FINDINGS_EVENT, message, details };
         if let Some(topic) = notices::topic(cx, account, query, text, TOPIC_RESOURCES_MAX).await? {
             let notice = Box::new(Notice { endpoints, topic });
             cx.change(node(cx), triage::Change::Send { account: account.clone(), notice }).await?;
         }
+        Ok(())
     }
-    Ok(())
 }
 
 #[cfg(test)]

@@ -9,6 +9,7 @@ use crate::assets::list::{self as assets, Rank, lowercase};
 use crate::assets::passing::PassingSample;
 use crate::assets::window::Window;
 use crate::error::AppError;
+use crate::findings::exposure::to_exposure;
 use crate::findings::list::to_finding_counts;
 use crate::findings::teams;
 use crate::handler::Handlers;
@@ -24,6 +25,7 @@ use kedge_actors::reconcile::freshness::AccountInputs;
 use kedge_api::kedge::assets::{AssetOrder, AssetVerdict, VerdictTotals};
 use kedge_api::kedge::finding_list::{FINDING_PAGE_DEFAULT, FINDING_PAGE_MAX};
 use kedge_api::kedge::teams::NO_TEAM;
+use kedge_api::kedge::triage::Exposure;
 use kedge_api::kedge::workloads::{
     ClusterSummary, ListWorkloads, ListWorkloadsQuery, Operations, TopFinding, WorkloadImage,
     WorkloadOrder, WorkloadPage, WorkloadRow,
@@ -51,6 +53,7 @@ struct Listing {
     namespace: Option<String>,
     verdict: Option<AssetVerdict>,
     exploited: Option<bool>,
+    exposure: Option<Exposure>,
     teams: Vec<String>,
     image: Option<Digest>,
     order: WorkloadOrder,
@@ -92,6 +95,7 @@ async fn list_workloads(
         namespace,
         verdict,
         exploited,
+        exposure,
         team,
         asset,
         sort,
@@ -124,6 +128,7 @@ async fn list_workloads(
         namespace: namespace.filter(|name| !name.is_empty()),
         verdict,
         exploited,
+        exposure,
         teams: team.iter().map(|name| name.to_lowercase()).collect(),
         image,
         order: sort.unwrap_or(WorkloadOrder::Verdict),
@@ -266,6 +271,7 @@ impl Listing {
             let is_of = |team: &String| it.teams(states).contains(team.as_str());
             self.namespace.as_ref().is_none_or(|name| *name == it.workload.namespace)
                 && self.image.is_none_or(runs)
+                && self.exposure.is_none_or(|own| own == to_exposure(it.workload.exposure.exposure))
                 && (self.teams.is_empty() || self.teams.iter().any(is_of))
         });
         if let Some(text) = &self.text {
@@ -412,6 +418,8 @@ fn rows(
                 vulnerability: record.id.clone(),
                 package: record.package.clone(),
             }),
+            exposure: Some(to_exposure(workload.exposure.exposure)),
+            exposure_reason: workload.exposure.reason.clone(),
             pod_count: workload.pod_count,
             teams: entry.teams(states).into_iter().map(str::to_owned).collect(),
         });

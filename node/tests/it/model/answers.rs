@@ -30,6 +30,7 @@ pub(super) enum Comparison {
     /// The search for an ID of the advisory with this number.
     Search(usize),
     Sightings,
+    Exposures,
     Tickets,
     Announcements,
     Issues,
@@ -120,6 +121,7 @@ impl Scenario {
             Comparison::Workload => self.wrong_workload().await,
             Comparison::Search(advisory) => self.wrong_search(advisory).await,
             Comparison::Sightings => self.missing_sightings(),
+            Comparison::Exposures => self.wrong_exposures().await,
             Comparison::Tickets => self.wrong_tickets(),
             Comparison::Announcements => self.pending_alerts(),
             Comparison::Issues => self.wrong_issues(),
@@ -128,11 +130,11 @@ impl Scenario {
 
     /// Compares the lists that a later change or comparison depends on.
     pub(super) async fn compare_lists(&self) {
-        use Comparison::{Alerts, Findings, Marks, Tickets, Verdicts};
+        use Comparison::{Alerts, Exposures, Findings, Marks, Tickets, Verdicts};
 
         self.wait_for(Marks).await;
         self.run_tasks(Verdicts, POLL_INTERVAL_MIN).await;
-        for comparison in [Verdicts, Alerts, Findings, Tickets] {
+        for comparison in [Verdicts, Alerts, Exposures, Findings, Tickets] {
             self.wait_for(comparison).await;
         }
     }

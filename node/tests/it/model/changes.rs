@@ -36,6 +36,9 @@ enum Change {
     Stop,
     Declare,
     SilenceAgent,
+    ToggleIngress,
+    /// Switches between the targets by severity and those by exposure.
+    TogglePreset,
     /// Moves a tag to a new image.
     Rebuild,
     /// Rebuilds an image on the other release of Debian.
@@ -55,7 +58,10 @@ enum Change {
 }
 
 /// A change that is listed twice is twice as likely.
-const CHANGES: [Change; 43] = [
+const CHANGES: [Change; 46] = [
+    Change::ToggleIngress,
+    Change::ToggleIngress,
+    Change::TogglePreset,
     Change::AddIndex,
     Change::AddIndex,
     Change::ToggleExtendedSupport,
@@ -118,7 +124,12 @@ impl Scenario {
         self.pass_hours(super::dates::TARGET_HOURS + 1).await;
         self.report_workloads().await;
 
-        for change in [Change::OpenTicket, Change::ToggleSuperseding, Change::ToggleApproval] {
+        for change in [
+            Change::OpenTicket,
+            Change::ToggleSuperseding,
+            Change::ToggleApproval,
+            Change::TogglePreset,
+        ] {
             if self.random.coin() {
                 self.apply(change).await;
             }
@@ -190,7 +201,13 @@ impl Scenario {
             Change::SilenceAgent => {
                 self.pass_hours(1).await;
                 self.world.running = None;
+                self.world.is_silent = true;
             }
+            Change::ToggleIngress => {
+                self.world.has_ingress ^= true;
+                self.report_workloads().await;
+            }
+            Change::TogglePreset => self.toggle_preset().await,
             Change::Restart => {
                 self.nodes[self.selected].restart().await;
 
@@ -205,7 +222,7 @@ impl Scenario {
         self.log.last_mut().unwrap().push_str(&format!(" {detail}"));
     }
 
-    async fn pass_hours(&mut self, count: i64) {
+    pub(super) async fn pass_hours(&mut self, count: i64) {
         self.record_first_seen().await;
 
         self.world.hour += count;

@@ -1,7 +1,7 @@
 //! First-seen times and due dates. Neither a rebuild nor a new name resets them.
 
 use super::advisories::{Database, Finding};
-use super::answers::{Comparison, Differences, verdict_of};
+use super::answers::{Comparison, Differences, rows, verdict_of};
 use super::world::{Name, Verdict, World};
 use super::{Scenario, documents, text};
 use kedge_artifact::package::PackageKind;
@@ -13,9 +13,26 @@ use serde_json::{Value, json};
 
 /// The remediation target for high findings. Low findings have none.
 pub(super) const TARGET_HOURS: i64 = 24;
+/// The targets of the preset for a vulnerability without SSVC ratings.
+const EXPOSED_HOURS: i64 = 3 * 24;
+const INTERNAL_HOURS: i64 = 60 * 24;
 const OVERDUE_POLICY: &str = "overdue";
 
 impl World {
+    fn is_internal(&self, image: usize) -> bool {
+        let [is_running, is_declared] =
+            [self.running, self.declared].map(|used| used.is_some_and(|(_, own)| own == image));
+
+        !self.is_silent && if is_running { !self.has_ingress } else { is_declared }
+    }
+
+    fn target_hours(&self, image: usize, finding: &Finding) -> Option<i64> {
+        if !self.has_preset {
+            return finding.advisory.is_high.then_some(TARGET_HOURS);
+        }
+        Some(if self.is_internal(image) { INTERNAL_HOURS } else { EXPOSED_HOURS })
+    }
+
     /// Returns the open findings of the current images, with their repositories.
     fn open_by_repository(&self) -> Vec<(&'static str, Finding)> {
         let mut all = Vec::new();
@@ -50,6 +67,31 @@ impl Scenario {
         self.send(Method::PUT, "/kedge/v1/triage-settings", Some(&settings)).await;
 
         self.post("/v2/policies", &documents::overdue_policy(OVERDUE_POLICY)).await;
+    }
+
+    pub(super) async fn toggle_preset(&mut self) {
+        self.world.has_preset ^= true;
+        let preset = if self.world.has_preset { "bod-26-04" } else { "none" };
+        let settings = json!({"preset": preset, "rules": []});
+        self.send(Method::PUT, "/kedge/v1/exposure-settings", Some(&settings)).await;
+
+        // The oldest findings become overdue, unless they are internal.
+        if self.world.hour <= EXPOSED_HOURS {
+            self.pass_hours(EXPOSED_HOURS + 1 - self.world.hour).await;
+            self.report_workloads().await;
+        }
+    }
+
+    pub(super) async fn wrong_exposures(&self) -> Differences {
+        let page = self.get("/kedge/v1/assets?assets=all&exposure=internal&limit=500").await;
+        let is_listed = |id: &str| rows(&page, "rows").iter().any(|row| row["id"] == id);
+
+        let mut wrong = Differences::default();
+        for (index, image) in self.world.images.iter().enumerate() {
+            let subject = format!("whether image {index} is internal");
+            wrong.compare(&subject, &is_listed(&image.id), &self.world.is_internal(index));
+        }
+        wrong
     }
 
     /// Call this before the clock moves. The node records a finding within seconds, not within an hour.
@@ -108,24 +150,30 @@ impl Scenario {
         }
 
         let due: Option<Timestamp> = row["due_at"].as_str().map(|time| time.parse().unwrap());
-        let expected = finding.advisory.is_high.then(|| first_seen.plus_ms(TARGET_HOURS * HOUR_MS));
+        let expected =
+            world.target_hours(image, &finding).map(|it| first_seen.plus_ms(it * HOUR_MS));
         (due != expected).then(|| format!("{place} is due at {due:?}, not at {expected:?}"))
     }
 
     pub(super) async fn compare_overdue_gate(&self, name: Name, image: usize) {
         let world = &self.world;
         let asset = &world.images[image];
-        let mut open = world.open(asset, name.repository);
-        open.retain(|finding| finding.advisory.is_high);
+        if world.has_preset {
+            self.wait_for(Comparison::Exposures).await;
+        }
 
-        let deadline = world.hour - TARGET_HOURS;
-        let expected = if open.iter().any(|it| world.latest_hour(name.repository, it) < deadline) {
-            Verdict::Stop
-        } else if open.iter().all(|finding| world.earliest_hour(image, finding) > deadline) {
-            Verdict::Go
-        } else {
-            return;
-        };
+        let open = world.open(asset, name.repository);
+        let limit = |finding| Some((finding, world.hour - world.target_hours(image, finding)?));
+        let due: Vec<_> = open.iter().filter_map(limit).collect();
+
+        let expected =
+            if due.iter().any(|(it, limit)| world.latest_hour(name.repository, it) < *limit) {
+                Verdict::Stop
+            } else if due.iter().all(|(it, limit)| world.earliest_hour(image, it) > *limit) {
+                Verdict::Go
+            } else {
+                return;
+            };
 
         let query = format!("tag={}&policy_id={OVERDUE_POLICY}&interactive=true", world.full(name));
         let check = self.get(&format!("/v2/images/{}/check?{query}", asset.id)).await;

@@ -180,7 +180,7 @@ pub(super) fn policy(id: &str, policy: &Policy, expiry: impl Fn(i64) -> Timestam
 }
 
 /// Stops overdue findings, under every name.
-pub(super) fn overdue_policy(id: &str) -> Value {
+pub(crate) fn overdue_policy(id: &str) -> Value {
     let mut document = policy(id, &Policy::default(), Timestamp);
     document["rule_sets"][0]["rules"][0]["params"] = json!([
         {"name": "package_type", "value": "all"},
@@ -193,8 +193,19 @@ pub(super) fn overdue_policy(id: &str) -> Value {
 /// A reference and a digest.
 pub(super) type ReportedImage = Option<(String, String)>;
 
-pub(super) fn inventory(running: ReportedImage, declared: ReportedImage, now: Timestamp) -> Value {
+pub(super) fn inventory(
+    running: ReportedImage,
+    declared: ReportedImage,
+    has_ingress: bool,
+    now: Timestamp,
+) -> Value {
     let id = |number: u32| format!("00000000-0000-4000-8000-{number:012}");
+    let route = running.as_ref().filter(|_| has_ingress).map(|(reference, _)| {
+        json!({"exposure": "exposed", "description": "Ingress shop/web", "class": "",
+            "pod_uids": [id(3)], "images": [reference]})
+    });
+    let routing = json!({"unreadable_kinds": [], "routes": route.as_slice()});
+
     let container = running.map(|(reference, digest)| {
         json!({"id": "containerd://web", "name": "main", "pod_uid": id(3),
             "image_tag": reference, "image_digest": digest})
@@ -206,7 +217,7 @@ pub(super) fn inventory(running: ReportedImage, declared: ReportedImage, now: Ti
 
     json!({
         "cluster_name": "prod", "timestamp": now,
-        "namespaces": [{"uid": id(1), "name": "shop", "declared": declared.as_slice()}],
+        "namespaces": [{"uid": id(1), "name": "shop", "declared": declared.as_slice(), "routing": routing}],
         "nodes": [{"uid": id(2), "name": "node-1"}],
         "pods": [{"uid": id(3), "name": "web-0", "namespace_uid": id(1), "node_uid": id(2)}],
         "containers": container.as_slice()

@@ -30,7 +30,9 @@ impl Scenario {
         self.report_workloads().await;
     }
 
-    pub(super) async fn report_workloads(&self) {
+    pub(super) async fn report_workloads(&mut self) {
+        self.world.is_silent = false;
+
         let world = &self.world;
         let reported =
             |(name, image): (Name, usize)| (world.full(name), world.images[image].id.clone());
@@ -38,6 +40,7 @@ impl Scenario {
         let report = documents::inventory(
             world.running.map(reported),
             world.declared.map(reported),
+            world.has_ingress,
             self.now(),
         );
         self.post("/v2/kubernetes-inventory", &report).await;

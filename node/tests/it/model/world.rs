@@ -149,6 +149,12 @@ pub(super) struct World {
     pub(super) deployed: Option<(Name, usize)>,
     /// The image in the template of another workload.
     pub(super) declared: Option<(Name, usize)>,
+    /// Whether an Ingress leads to the running workload.
+    pub(super) has_ingress: bool,
+    /// Whether the agent's last report is outdated.
+    pub(super) is_silent: bool,
+    /// Whether due dates depend on exposure.
+    pub(super) has_preset: bool,
     /// The last admitted image of each repository.
     pub(super) admitted: BTreeMap<&'static str, usize>,
     pub(super) releases: Vec<Release>,
@@ -178,6 +184,9 @@ impl World {
             running: None,
             deployed: None,
             declared: None,
+            has_ingress: false,
+            is_silent: false,
+            has_preset: false,
             admitted: BTreeMap::new(),
             releases: Vec::new(),
             supersedes: false,

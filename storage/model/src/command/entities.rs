@@ -88,6 +88,7 @@ macro_rules! entities {
             Loss = loss;
             Usage = usage;
             History = history;
+            Exposure = exposure;
         }
     };
 }

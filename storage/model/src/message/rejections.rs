@@ -415,6 +415,9 @@ messages! {
     triage_name_invalid(field, limit) = "{field} must be one line of 1 to {limit} bytes";
     triage_text_too_long(field, limit) = "{field} is too long (limit: {limit} bytes)";
     target_too_long(limit) = "a remediation target must be at most {limit} days";
+    too_many_exposure_rules(limit) = "too many exposure rules (limit: {limit}); use * in a condition";
+    exposure_rule_empty(number) = "exposure rule {number} has no condition; set a cluster, namespace, ingress class or repository";
+    exposure_rule_too_long(number, limit) = "the conditions of exposure rule {number} exceed the limit of {limit} bytes";
     too_many_notice_endpoints(limit) = "too many notification endpoints (limit: {limit})";
     notice_endpoint_disabled(name) = "notification endpoint '{name}' is disabled; enable it first";
     too_many_views(limit) = "the account has reached its limit of {limit} saved views";

@@ -31,6 +31,9 @@ pub(crate) fn full() -> World {
     crate::builds::fill(&mut world);
     world.ok(node(), crate::decisions::record_package_name());
     crate::alert_series::fill(&mut world);
+
+    (24..=27).for_each(|level| world.raise_to(level));
+    crate::exposure::fill(&mut world);
     world
 }
 

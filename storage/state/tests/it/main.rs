@@ -13,6 +13,7 @@ mod cluster;
 mod decisions;
 mod determinism;
 mod exceptions;
+mod exposure;
 mod families;
 mod feeds;
 mod golden;

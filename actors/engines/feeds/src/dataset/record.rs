@@ -9,7 +9,7 @@ use super::segment::DatasetError;
 use super::{damaged, id_key, index::IdKind, package_key};
 use crate::limits;
 use bincode::error::EncodeError;
-use kedge_artifact::advisory::{Advisory, Affected, Link, Vulnerability};
+use kedge_artifact::advisory::{Advisory, Affected, Link, Ssvc, Vulnerability};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -63,6 +63,9 @@ pub(super) fn encode(advisory: Advisory) -> Result<Vec<u8>, EncodeError> {
     let mut head = Vec::with_capacity(USUAL_PIECE_BYTES);
     let mut piece = Vec::with_capacity(USUAL_PIECE_BYTES);
     bincode::serde::encode_into_std_write(&vulnerability, &mut piece, standard)?;
+    if vulnerability.ssvc != Ssvc::default() {
+        bincode::serde::encode_into_std_write(vulnerability.ssvc, &mut piece, standard)?;
+    }
     push_piece(&mut head, &piece);
 
     for affected in &affected {
@@ -132,9 +135,14 @@ impl<'a> Head<'a> {
         Ok(Self { facts, rows: bytes })
     }
 
-    /// Decodes the record without its texts.
+    /// Decodes the record without its texts. Only some records end with SSVC ratings, which earlier
+    /// releases ignore.
     pub(super) fn vulnerability(&self) -> Result<Vulnerability, DatasetError> {
-        decode(self.facts)
+        let (mut vulnerability, length) = decode_first::<Vulnerability>(self.facts)?;
+        if length < self.facts.len() {
+            vulnerability.ssvc = decode(&self.facts[length..])?;
+        }
+        Ok(vulnerability)
     }
 
     /// Decodes the record's own ID, which is its first field.
@@ -183,8 +191,12 @@ pub(super) fn nth<'a>(pieces: &mut Pieces<'a>, number: usize) -> Result<&'a [u8]
 }
 
 pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DatasetError> {
+    Ok(decode_first(bytes)?.0)
+}
+
+/// Also returns the number of bytes that the value takes.
+fn decode_first<T: DeserializeOwned>(bytes: &[u8]) -> Result<(T, usize), DatasetError> {
     let config = bincode::config::standard().with_limit::<{ limits::ENCODED_RECORD_BYTES * 4 }>();
-    let (value, _) = bincode::serde::decode_from_slice(bytes, config)
-        .map_err(|error| DatasetError::Damaged(format!("failed to decode a record: {error}")))?;
-    Ok(value)
+    bincode::serde::decode_from_slice(bytes, config)
+        .map_err(|error| DatasetError::Damaged(format!("failed to decode a record: {error}")))
 }

@@ -31,7 +31,8 @@ pub fn touched(
     let mut rated = BTreeSet::new();
     let found = difference(old, new, &mut |change| {
         let records = [change.before, change.after];
-        let [before, after] = records.map(ratings);
+        let [before, after] =
+            records.map(|it| (ratings(it), it.map(|it| it.vulnerability.ssvc).unwrap_or_default()));
         // When a CVE is rejected, the findings from every record about that CVE are suppressed.
         let [was_rejected, is_rejected] = records.map(|record| {
             record.is_some_and(|it| it.vulnerability.status == VulnerabilityStatus::Rejected)

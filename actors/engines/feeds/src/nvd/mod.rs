@@ -11,6 +11,7 @@ mod configuration;
 mod cpe;
 pub(crate) mod file;
 mod overrides;
+mod ssvc;
 mod windows;
 mod wordpress;
 
@@ -83,6 +84,8 @@ struct Metric<'a> {
     source: InputStr<'a>,
     #[serde(default, deserialize_with = "null_default")]
     cvss_data: Cvss<'a>,
+    #[serde(borrow)]
+    ssvc_data: Option<&'a RawValue>,
 }
 
 #[derive(Default, Deserialize)]
@@ -238,6 +241,7 @@ fn advisory(driver: &str, cve: Cve<'_>, left_out: &mut usize) -> Result<Advisory
     let vulnerability = Vulnerability {
         status: status(&cve),
         severities: severities(&cve.metrics),
+        ssvc: ssvc::ratings(cve.metrics.values().flatten().filter_map(|it| it.ssvc_data)),
         references: cve.references.iter().filter_map(link).take(limits::LINKS).collect(),
         id: cve.id,
         driver: driver.into(),

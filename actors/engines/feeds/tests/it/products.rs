@@ -31,6 +31,7 @@ fn nvd_records_and_their_products() {
     let first = &all[0].vulnerability;
     assert_eq!(first.status, VulnerabilityStatus::Disputed);
     assert_eq!((first.details.as_str(), first.cwes.len()), ("A flaw in Test Server.", 1));
+    assert_eq!((first.ssvc.is_automatable, first.ssvc.is_total), (Some(true), Some(false)));
     assert_eq!(first.references.len(), 1, "only web links");
     let said: Vec<(&str, SeverityScheme, Option<f64>)> =
         first.severities.iter().map(|s| (s.source.as_str(), s.scheme, s.score)).collect();

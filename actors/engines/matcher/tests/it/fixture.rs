@@ -51,6 +51,7 @@ pub(crate) fn row(scope_label: &str, package: &str, id: &str) -> Row {
         summary: format!("summary of {id}"),
         details: String::new(),
         cwes: Vec::new(),
+        ssvc: Ssvc::default(),
         references: Vec::new(),
         severities: Vec::new(),
     };

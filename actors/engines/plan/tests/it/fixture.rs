@@ -96,6 +96,7 @@ fn record(id: &str, rank: SeverityRank) -> Vulnerability {
         summary: String::new(),
         details: String::new(),
         cwes: Vec::new(),
+        ssvc: Ssvc::default(),
         references: Vec::new(),
         severities: vec![Severity { scheme, value, source: "test".into(), score: None, rank }],
     }

@@ -215,10 +215,16 @@ impl<'a> AgeFilter<'a> {
 
     fn matches(&self, rule: &Rule<'_>, finding: &Finding) -> bool {
         let first_seen = self.history.first_seen(finding);
-        let is_older =
-            |days| first_seen.is_some_and(|at| super::vulnerabilities::older(rule, at, days));
-        let is_overdue = || self.history.target_days(finding).map(i64::from).is_some_and(is_older);
-        self.days.is_none_or(is_older) && self.overdue.is_none_or(|wanted| wanted == is_overdue())
+        let is_older = |start: Option<Timestamp>, days| {
+            start.is_some_and(|at| super::vulnerabilities::older(rule, at, days))
+        };
+        let is_overdue = || {
+            let start = first_seen.into_iter().chain(self.history.latest_start(finding)).min();
+            self.history.target_days(finding).is_some_and(|days| is_older(start, days.into()))
+        };
+
+        self.days.is_none_or(|days| is_older(first_seen, days))
+            && self.overdue.is_none_or(|wanted| wanted == is_overdue())
     }
 }
 

@@ -1,7 +1,7 @@
 //! A test image and helpers for building policies.
 
 use kedge_artifact::advisory::{
-    Fix, FixState, Kev, Link, Scope, Severity, SeverityRank, SeverityScheme,
+    Fix, FixState, Kev, Link, Scope, Severity, SeverityRank, SeverityScheme, Ssvc,
 };
 use kedge_artifact::attestation::Attestations;
 use kedge_artifact::digest::Digest;
@@ -109,6 +109,7 @@ pub(crate) fn finding(
         published: None,
         epss: None,
         kev: None,
+        ssvc: Ssvc::default(),
         risk: Risk::default(),
         why: MatchEvidence {
             rule: MatchRule::Ecosystem,

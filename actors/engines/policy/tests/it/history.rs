@@ -28,6 +28,10 @@ impl FindingHistory for History {
         (finding.package_name != "lodash").then_some(10)
     }
 
+    fn latest_start(&self, _: &Finding) -> Option<Timestamp> {
+        None
+    }
+
     fn has_exploited_target(&self) -> bool {
         self.has_exploited_target
     }

@@ -4,6 +4,7 @@ use super::{Group, Share};
 use crate::estate::finding_list::candidates::Candidate;
 use crate::estate::finding_list::dates::FirstSeen;
 use kedge_estate::Numbers;
+use kedge_model::deadline::Deadline;
 use std::panic::resume_unwind;
 use std::thread::{Builder, ScopedJoinHandle};
 
@@ -14,8 +15,8 @@ const SCAN_PARTS: usize = 4;
 /// One pass over the findings of all candidates, in parts that can run at the same time.
 pub(super) struct Scan<'c> {
     pub(super) candidates: &'c [Candidate<'c>],
-    /// For each candidate, the time before which a finding is overdue, and the time that it may take to fix.
-    pub(super) deadlines: Vec<(FirstSeen, Option<i64>)>,
+    /// For each candidate, the time before which a finding is overdue, and its deadline.
+    pub(super) deadlines: Vec<(FirstSeen, Option<Deadline>)>,
     /// The assets of all groups, if they are so few that their findings are looked up.
     pub(super) few_members: Option<Numbers>,
     pub(super) empty: Shares,
@@ -45,11 +46,11 @@ impl<'c> Scan<'c> {
         let mut few = Vec::new();
 
         let all = self.candidates.iter().zip(&self.deadlines);
-        for (candidate, &(overdue_before, target_ms)) in all.skip(index).step_by(SCAN_PARTS) {
+        for (candidate, &(overdue_before, deadline)) in all.skip(index).step_by(SCAN_PARTS) {
             let mut take = |shares: &mut Shares, group: usize| {
                 let share = shares.take(group);
                 if let Some(group) = groups.get_mut(group).filter(|_| share.count > 0) {
-                    group.add(candidate, share, target_ms);
+                    group.add(candidate, share, deadline);
                 }
             };
 

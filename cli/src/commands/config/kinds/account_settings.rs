@@ -7,7 +7,10 @@ use crate::commands::config::resource::{Key, Resource};
 use crate::exit::Failure;
 use kedge_api::kedge::builds::{BuildSettings, GetBuildSettings, PutBuildSettings};
 use kedge_api::kedge::running::{GetRunningAnalysis, RunningAnalysis, SetRunningAnalysis};
-use kedge_api::kedge::triage::{GetTriageSettings, PutTriageSettings, TargetDays, TriageSettings};
+use kedge_api::kedge::triage::{
+    ExposureRule, ExposureSettings, GetExposureSettings, GetTriageSettings, PutExposureSettings,
+    PutTriageSettings, TargetDays, TargetPreset, TriageSettings,
+};
 use kedge_client::Client;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -17,6 +20,8 @@ use serde_json::Value;
 pub(crate) struct AccountSettings {
     require_approval: Option<bool>,
     target_days: Option<TargetDays>,
+    target_preset: Option<TargetPreset>,
+    exposure_rules: Option<Vec<ExposureRule>>,
     supersede_builds: Option<bool>,
     retire_inactive_builds: Option<bool>,
     minor_lines: Option<Vec<String>>,
@@ -30,6 +35,8 @@ impl Settings for AccountSettings {
     const KEPT_IF_OMITTED: &[&str] = &[
         "require_approval",
         "target_days",
+        "target_preset",
+        "exposure_rules",
         "supersede_builds",
         "retire_inactive_builds",
         "minor_lines",
@@ -42,6 +49,7 @@ impl Settings for AccountSettings {
     async fn list(_: &Node, client: &Client, account: &str) -> Result<Vec<Resource>, Failure> {
         let TriageSettings { target_days, require_approval } =
             client.call(GetTriageSettings {}).await?;
+        let ExposureSettings { preset, rules } = client.call(GetExposureSettings {}).await?;
         let BuildSettings { supersede, retire_inactive, minor_lines, configured: _ } =
             client.call(GetBuildSettings {}).await?;
         let RunningAnalysis { enabled, images_an_hour } =
@@ -51,6 +59,8 @@ impl Settings for AccountSettings {
         let settings = Self {
             require_approval: Some(require_approval),
             target_days: Some(target_days),
+            target_preset: Some(preset),
+            exposure_rules: Some(rules),
             supersede_builds: Some(supersede),
             retire_inactive_builds: retire_inactive,
             minor_lines: Some(minor_lines),
@@ -72,6 +82,15 @@ impl Settings for AccountSettings {
         };
         if body != stored {
             client.send(PutTriageSettings { body }).await?;
+        }
+
+        let stored = client.call(GetExposureSettings {}).await?;
+        let body = ExposureSettings {
+            preset: self.target_preset.unwrap_or(stored.preset),
+            rules: self.exposure_rules.unwrap_or_else(|| stored.rules.clone()),
+        };
+        if body != stored {
+            client.send(PutExposureSettings { body }).await?;
         }
 
         let stored = client.call(GetBuildSettings {}).await?;

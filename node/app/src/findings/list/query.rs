@@ -3,6 +3,7 @@
 use crate::Context;
 use crate::assets::content::package_type_name;
 use crate::error::AppError;
+use crate::findings::exposure::{from_exposure, from_preset};
 use crate::findings::search::anchore::parse_severity;
 use crate::findings::{teams, waivers};
 use crate::handler::{read_query, unknown};
@@ -51,7 +52,7 @@ impl Reader {
         if caller.team_route.is_some() {
             reader.assets.visible_teams = cx.team_limit(caller, Permission::ListImages)?;
         }
-        if reader.allow(cx, Permission::ListRuntimeInventories).is_err() {
+        if !reader.sees_workloads(cx) {
             reader.assets.containers = Arc::default();
         }
         reader.assets.images_only = reader.allow(cx, Permission::ListSources).is_err();
@@ -68,9 +69,11 @@ impl Reader {
 
     /// Returns true if no current asset of the account is hidden from the reader.
     pub(crate) fn sees_all_assets(&self, cx: &Context) -> bool {
-        self.assets.visible_teams.is_none()
-            && !self.assets.images_only
-            && self.allow(cx, Permission::ListRuntimeInventories).is_ok()
+        self.assets.visible_teams.is_none() && !self.assets.images_only && self.sees_workloads(cx)
+    }
+
+    pub(crate) fn sees_workloads(&self, cx: &Context) -> bool {
+        self.allow(cx, Permission::ListRuntimeInventories).is_ok()
     }
 
     /// Returns true if the reader accepts the last result for the whole account, and may see it.
@@ -135,7 +138,7 @@ impl Reader {
         assets.needs_details = query.findings.origin.is_some() || assets.base.is_some();
         assets.include_older |= query.findings.states.contains(&State::Fixed);
         let has_location = cluster.is_some() || namespace.is_some();
-        if has_location || assets.running.is_some() {
+        if has_location || assets.running.is_some() || assets.exposure.is_some() {
             self.allow(cx, Permission::ListRuntimeInventories)?;
         }
         if assets.kind.is_some_and(|kind| kind != AssetKind::Image) {
@@ -223,6 +226,7 @@ fn parse(
         max_age_days,
         min_age_days,
         overdue,
+        preset,
         assignee,
         decision,
         waiver: _,
@@ -230,6 +234,7 @@ fn parse(
         label,
         application,
         running,
+        exposure,
         cluster,
         namespace,
         repository,
@@ -271,6 +276,7 @@ fn parse(
         only_superseded: assets == Some(api::AssetScope::Superseded),
         kind: kind.map(from_kind),
         running,
+        exposure: exposure.map(from_exposure),
         repository: trimmed(repository),
         ids: parse_ids("asset", asset)?,
         teams: team.iter().map(|team| team.to_lowercase()).collect(),
@@ -279,7 +285,8 @@ fn parse(
         absent_from: parse_digest("absent_from", absent_from)?,
         ..visible.clone()
     };
-    let query = FindingQuery { assets, findings, ..layout(group, sort, offset, limit) };
+    let preview = preset.map(from_preset);
+    let query = FindingQuery { assets, findings, preview, ..layout(group, sort, offset, limit) };
     Ok((query, [cluster, namespace, application].map(trimmed)))
 }
 

@@ -11,7 +11,7 @@ use kedge_model::decision::Status;
 use kedge_model::limits::{NOTICE_ENDPOINTS_MAX, REVIEW_ITEMS_MAX, TOPIC_RESOURCES_MAX};
 use kedge_model::notification::{Target, Topic};
 use kedge_model::tokens::AccountName;
-use kedge_model::triage::{self, NEW_FINDINGS_EVENT, Notice};
+use kedge_model::triage::{self, Notice};
 use kedge_model::waiver::{
     Change, FactChange, LEVEL, RECIPIENT_DETAIL, RENAME_LEVEL, REVIEW_EVENT, Review, WaiverId,
 };
@@ -33,7 +33,15 @@ pub(super) async fn request(
     if level >= RENAME_LEVEL {
         risks.extend(estate.lost_waivers(account, &reader.assets, changes).await?);
     }
+    request_all(cx, reader, risks).await
+}
 
+pub(super) async fn request_all(
+    cx: &Context,
+    reader: &Reader,
+    risks: Vec<(WaiverId, ChangedRisk)>,
+) -> Result<(), AppError> {
+    let account = &reader.account;
     for (waiver, risk) in risks {
         let review = Review {
             waiver,
@@ -167,17 +175,9 @@ pub(super) async fn announce_reopened(cx: &Context, reader: &Reader) -> Result<(
             rule.query.assets.teams = teams;
             rule.query.findings.vulnerabilities = ids;
 
-            let (kind, name) = rule.subject;
-            let message = format!("new findings for {kind} {name}");
             let note =
                 format!("These findings are open again, because {} has ended.", review.waiver);
-            let details = vec![(kind.to_owned(), name), ("note".to_owned(), note)];
-            let text = Text { event: NEW_FINDINGS_EVENT, message, details };
-            if let Some(topic) =
-                notices::topic(cx, account, rule.query, text, TOPIC_RESOURCES_MAX).await?
-            {
-                send(cx, account, rule.endpoints, topic).await?;
-            }
+            rule.send(cx, account, Some(note)).await?;
         }
 
         cx.change(node(cx), Change::DropReview { account: account.clone(), waiver: review.waiver })

@@ -401,6 +401,7 @@ pub(super) fn of_signer(signer: &TrustedSigner) -> Row {
 pub(in crate::findings) fn to_review(review: Review) -> api::WaiverReview {
     let mut changes = Vec::new();
     let mut renames = Vec::new();
+    let mut exposed = Vec::new();
 
     for FactChange { cause, vulnerability } in review.changes {
         let cause = match cause {
@@ -408,6 +409,10 @@ pub(in crate::findings) fn to_review(review: Review) -> api::WaiverReview {
             Cause::Exploited => api::ReviewCause::Exploited,
             Cause::HigherSeverity => api::ReviewCause::HigherSeverity,
             Cause::FirstFix => api::ReviewCause::FirstFix,
+            Cause::Exposed => {
+                exposed.push(vulnerability);
+                continue;
+            }
             Cause::Renamed { from, to } => {
                 renames.push(api::PackageRename { vulnerability, from, to });
                 continue;
@@ -415,5 +420,5 @@ pub(in crate::findings) fn to_review(review: Review) -> api::WaiverReview {
         };
         changes.push(api::FactChange { vulnerability, cause });
     }
-    api::WaiverReview { since: review.since, changes, renames, teams: review.teams }
+    api::WaiverReview { since: review.since, changes, renames, exposed, teams: review.teams }
 }

@@ -16,7 +16,7 @@ use kedge_api::kedge::weekly_report::{
 };
 use kedge_artifact::time::DAY_MS;
 use kedge_model::ledger::{Movement, OTHER_TEAMS};
-use kedge_state::{build, triage};
+use kedge_state::{build, exposure};
 use std::cmp::Reverse;
 
 /// The numbers of rows that fit on the page.
@@ -319,7 +319,7 @@ pub(super) async fn compute(cx: &Context, reader: &Reader) -> Result<WeeklyRepor
         notes.extend(all.warnings.iter().cloned());
     }
     let times = fix_times(cx, reader, &pages, &mut notes).await?;
-    let settings = cx.handle().read(|view| triage::settings(view, &reader.account))?;
+    let schedule = cx.handle().read(|view| exposure::schedule(view, &reader.account))?;
     let (headline, mut summary) = pages.headline(changes.as_ref());
     // Readers of the email and the PDF do not see the feed age in the console's top bar.
     let oldest = cx.system().estate().oldest_feed(Some(&reader.account)).await?;
@@ -344,6 +344,6 @@ pub(super) async fn compute(cx: &Context, reader: &Reader) -> Result<WeeklyRepor
         accepted: LinkedCount { count: accepted, filter: encode(&[("state", "accepted")]) },
         coverage: all.coverage,
         coverage_notes: notes,
-        targets: wording::targets(&settings.targets),
+        targets: wording::targets(schedule),
     })
 }

@@ -5,8 +5,8 @@ use kedge_api::kedge::finding_list::{AssetCoverage, FindingRow};
 use kedge_api::kedge::summary::FindingChanges;
 use kedge_api::kedge::weekly_report::{FixTime, LinkedCount, WeeklyFigure, WeeklyItem};
 use kedge_artifact::time::{DAY_MS, Timestamp};
+use kedge_model::deadline::Schedule;
 use kedge_model::team::NO_TEAM;
-use kedge_model::triage::Targets;
 
 const MONTHS: [&str; 12] =
     ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
@@ -174,7 +174,11 @@ pub(super) fn stale_feed(age: &FeedAge) -> Option<String> {
         .then(|| format!("The {feed} feed was last fetched on {day}, so findings may be missing."))
 }
 
-pub(super) fn targets(targets: &Targets) -> String {
+pub(super) fn targets(schedule: Schedule) -> String {
+    let Schedule::BySeverity(targets) = schedule else {
+        return "Remediation targets: 3, 14 or 60 days, after CISA's BOD 26-04.".to_owned();
+    };
+
     let named = [
         ("known exploited", targets.exploited),
         ("critical", targets.critical),

@@ -4,11 +4,16 @@ use super::document::{Document, Namespace};
 use super::owners::of_reported;
 use super::slots::{ImageName, Occupants, Slot};
 use crate::error::AppError;
+use crate::findings::exposure::from_exposure;
 use crate::limits::INVENTORY_KINDS_BYTES_MAX;
 use kedge_api::anchore::inventory::{
-    KubernetesDeclaredImage, KubernetesInventoryNamespace, KubernetesOwner,
+    KubernetesDeclaredImage, KubernetesInventoryNamespace, KubernetesOwner, KubernetesRoute,
+    KubernetesRouting,
 };
 use kedge_artifact::reference::Reference;
+use kedge_artifact::text::truncate_bytes;
+use kedge_model::exposure::{Route, Routing};
+use kedge_model::limits::EXPOSURE_REASON_BYTES_MAX;
 use serde::{Deserialize, Serialize};
 use std::collections::HashSet;
 
@@ -50,8 +55,13 @@ pub(super) fn namespace_document(
         declared,
         unreadable_kinds,
         is_deleted,
+        routing,
     } = reported;
-    if unreadable_kinds.join(",").len() > INVENTORY_KINDS_BYTES_MAX {
+
+    let routing = routing.map(from_routing);
+    let is_too_long = |kinds: &[String]| kinds.join(",").len() > INVENTORY_KINDS_BYTES_MAX;
+    if is_too_long(&unreadable_kinds) || routing.iter().any(|it| is_too_long(&it.unreadable_kinds))
+    {
         let text =
             format!("unreadable_kinds exceeds the limit of {INVENTORY_KINDS_BYTES_MAX} bytes");
         return Err(AppError::invalid(text));
@@ -62,8 +72,20 @@ pub(super) fn namespace_document(
         declared: declared.into_iter().map(DeclaredImage::from).collect(),
         unreadable_kinds,
         is_deleted,
+        routing,
         ..Document::default()
     })
+}
+
+fn from_routing(KubernetesRouting { unreadable_kinds, routes }: KubernetesRouting) -> Routing {
+    let convert = |KubernetesRoute { exposure, description, class, pod_uids, images }| Route {
+        exposure: from_exposure(exposure),
+        description: truncate_bytes(&description, EXPOSURE_REASON_BYTES_MAX).to_owned(),
+        class,
+        pod_uids,
+        images,
+    };
+    Routing { unreadable_kinds, routes: routes.into_iter().map(convert).collect() }
 }
 
 /// Returns the image that last ran for each declared reference, unless it is running. Only these images

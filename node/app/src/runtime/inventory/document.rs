@@ -2,6 +2,7 @@
 
 use super::declared::DeclaredImage;
 use super::ended::EndedImage;
+use kedge_model::exposure::Routing;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
@@ -29,6 +30,8 @@ pub(crate) struct Document {
     /// The images that workloads ran in earlier reports, newest first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub ended: Vec<EndedImage>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub routing: Option<Routing>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

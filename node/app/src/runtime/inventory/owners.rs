@@ -6,11 +6,13 @@ use super::running::{ContainerCounts, load_node_platforms};
 use super::{ContextReport, list_inventories, load_current_contexts};
 use crate::Context;
 use crate::error::AppError;
+use kedge_actors::usage::repository_of;
 use kedge_actors::watches::Machines;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::image::Platform;
 use kedge_artifact::time::Timestamp;
 use kedge_cluster::Handle;
+use kedge_model::exposure::{Assessment, Exposure, Place, Rule, Settings};
 use kedge_model::inventory::Runtime;
 use kedge_model::tokens::AccountName;
 use kedge_state::inventory as state;
@@ -31,6 +33,8 @@ pub(crate) struct Fleet {
     /// The runtime and the time of the last report, by name.
     pub(crate) clusters: BTreeMap<String, (Runtime, Timestamp)>,
     pub(crate) workloads: Vec<Workload>,
+    /// The rules that the exposure of the workloads reflects.
+    rules: Vec<Rule>,
 }
 
 #[derive(Debug)]
@@ -40,6 +44,7 @@ pub(crate) struct Workload {
     pub(crate) kind: &'static str,
     pub(crate) name: String,
     pub(crate) pod_count: u64,
+    pub(crate) exposure: Assessment,
     /// The images that the account has, each with its reported references.
     pub(crate) images: BTreeMap<Digest, BTreeSet<String>>,
     /// The references of the other images.
@@ -57,8 +62,10 @@ pub(crate) async fn fleet(
     counts: &Arc<ContainerCounts>,
 ) -> Result<Arc<Fleet>, AppError> {
     let (cache, key) = (&cx.runtime.inventories.workloads, cx.account_key(account)?);
+    let settings = cx.handle().read(|view| kedge_state::exposure::settings(view, account))?;
     if let Some((known, fleet)) = cache.get(&key)
         && Arc::ptr_eq(&known, counts)
+        && fleet.rules == settings.rules
     {
         return Ok(fleet);
     }
@@ -69,6 +76,7 @@ pub(crate) async fn fleet(
     }
     let contexts = load_current_contexts(cx, account).await?.reports;
     let machines = load_node_platforms(cx, account, &contexts).await?;
+    let rules = settings.rules.clone();
     let (account, running) = (account.clone(), Arc::clone(counts));
     let read = move |handle: &Handle| {
         let mut resolver =
@@ -77,11 +85,11 @@ pub(crate) async fn fleet(
         for context in &contexts {
             let is_kubernetes = context.inventory.runtime == Runtime::Kubernetes;
             let machines = machines.get(&context.inventory.cluster).filter(|_| is_kubernetes);
-            workloads.extend(group(context, machines, &mut resolver)?);
+            workloads.extend(group(context, machines, &settings, &mut resolver)?);
         }
         Ok::<_, StateError>(workloads)
     };
-    let fleet = Arc::new(Fleet { clusters, workloads: cx.read_blocking(read).await? });
+    let fleet = Arc::new(Fleet { clusters, rules, workloads: cx.read_blocking(read).await? });
     cache.insert(key, (Arc::clone(counts), Arc::clone(&fleet)));
     Ok(fleet)
 }
@@ -125,9 +133,24 @@ pub(super) fn owners(document: &Document) -> HashMap<&str, (Owner<'_>, &str)> {
 fn group<'a>(
     ContextReport { inventory, document }: &'a ContextReport,
     machines: Option<&'a Machines>,
+    settings: &Settings,
     resolver: &mut Resolver<'a>,
 ) -> Result<Vec<Workload>, StateError> {
     let owners = owners(document);
+    let place = Place {
+        cluster: &inventory.cluster,
+        namespace: &inventory.namespace,
+        routing: document.routing.as_ref(),
+        is_current: true,
+    };
+
+    let mut routes: HashMap<&str, Vec<usize>> = HashMap::new();
+    for (index, route) in document.routing.iter().flat_map(|it| &it.routes).enumerate() {
+        route.pod_uids.iter().for_each(|pod| routes.entry(pod).or_default().push(index));
+    }
+
+    // The replicas of a workload nearly always have the same images and routes.
+    let mut assessed = HashSet::new();
     let mut workloads: BTreeMap<Owner<'_>, Workload> = BTreeMap::new();
     let mut counted: HashSet<&str> = HashSet::new();
     for container in &document.containers {
@@ -140,11 +163,20 @@ fn group<'a>(
             kind: owner.0,
             name: owner.1.to_owned(),
             pod_count: 0,
+            exposure: Assessment { exposure: Exposure::Internal, reason: String::new() },
             images: BTreeMap::new(),
             unknown_images: BTreeSet::new(),
         });
         workload.pod_count += u64::from(counted.insert(&container.of));
+
         let reference = &container.image_tag;
+        if assessed.insert((owner, reference, routes.get(container.of.as_str()))) {
+            let own = settings.assess(&place, &repository_of(reference), |route| {
+                route.pod_uids.contains(&container.of)
+            });
+            workload.exposure = own.max(std::mem::take(&mut workload.exposure));
+        }
+
         if let Some(digest) = resolver.image(container, machines.and_then(|it| it.of(node)))? {
             workload.images.entry(digest).or_default().insert(reference.clone());
         } else {

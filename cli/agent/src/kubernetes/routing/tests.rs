@@ -1,0 +1,145 @@
+//! The exposure of one pod, under the objects of each case.
+
+use super::super::objects::Metadata;
+use super::*;
+use Exposure::{Exposed, Internal, Unknown};
+use serde_json::{Value, json};
+
+const AZURE_INTERNAL: &str = "service.beta.kubernetes.io/azure-load-balancer-internal";
+
+/// Each object is in the namespace `shop` and has the name `web`, unless it has metadata of its own.
+fn cluster(pod_spec: &Value, objects: &[(&'static str, Value)]) -> Cluster {
+    let mut cluster = Cluster::new(Arc::new(|_: &str| Some(0)), false);
+    cluster
+        .put_namespace(Metadata { name: "shop".into(), uid: "1".into(), ..Metadata::default() }, 1);
+
+    let labels = json!({"app": "web", "tier": "front"});
+    let pod =
+        json!({"metadata": {"uid": "p", "namespace": "shop", "labels": labels}, "spec": pod_spec});
+    cluster.put_pod(&serde_json::from_value(pod).unwrap(), 1);
+
+    for (kind, object) in objects {
+        let mut object = object.clone();
+        for (field, default) in [("namespace", "shop"), ("name", "web")] {
+            let value = &mut object["metadata"][field];
+            *value = value.as_str().unwrap_or(default).into();
+        }
+        cluster.routing.put(kind, serde_json::from_value(object).unwrap(), 1);
+    }
+    cluster
+}
+
+fn routes(cluster: &mut Cluster) -> Vec<KubernetesRoute> {
+    cluster.update_entrances();
+    of_namespace(&cluster.namespaces["shop"], &[]).routes
+}
+
+fn containers() -> Value {
+    json!({"containers": [{"name": "c", "image": "web:1"}]})
+}
+
+fn exposures(objects: &[(&'static str, Value)]) -> Vec<Exposure> {
+    routes(&mut cluster(&containers(), objects)).iter().map(|route| route.exposure).collect()
+}
+
+fn service(kind: &str) -> (&'static str, Value) {
+    ("Service", json!({"spec": {"type": kind, "selector": {"app": "web"}}}))
+}
+
+fn ingress() -> (&'static str, Value) {
+    let path = json!({"backend": {"service": {"name": "web", "port": {"number": 80}}}});
+    let rule = json!({"host": "shop.example.com", "http": {"paths": [path]}});
+    ("Ingress", json!({"spec": {"ingressClassName": "nginx", "rules": [rule]}}))
+}
+
+#[test]
+fn an_ingress_names_its_host_class_pods_and_images() {
+    let expected = KubernetesRoute {
+        exposure: Exposed,
+        description: "Ingress shop/web, host shop.example.com".into(),
+        class: "nginx".into(),
+        pod_uids: ["p".to_owned()].into(),
+        images: ["web:1".to_owned()].into(),
+    };
+    assert_eq!(routes(&mut cluster(&containers(), &[service("ClusterIP"), ingress()])), [expected]);
+}
+
+#[test]
+fn the_type_and_selector_of_a_service_decide() {
+    assert_eq!(exposures(&[service("ClusterIP")]), []);
+    assert_eq!(exposures(&[service("NodePort")]), [Unknown]);
+    assert_eq!(exposures(&[service("LoadBalancer")]), [Exposed]);
+
+    let selecting =
+        |selector| [("Service", json!({"spec": {"type": "LoadBalancer", "selector": selector}}))];
+    assert_eq!(exposures(&selecting(json!({"app": "we"}))), []);
+    assert_eq!(exposures(&selecting(json!({"app": "web", "tier": "back"}))), []);
+    assert_eq!(exposures(&selecting(Value::Null)), [Unknown]);
+}
+
+#[test]
+fn a_public_address_overrides_an_internal_annotation() {
+    for (value, address, expected) in [
+        ("true", "10.1.2.3", Internal),
+        ("true", "20.1.2.3", Exposed),
+        ("false", "10.1.2.3", Exposed),
+    ] {
+        let mut balancer = service("LoadBalancer");
+        balancer.1["metadata"] = json!({"annotations": {AZURE_INTERNAL: value}});
+        balancer.1["status"] = json!({"loadBalancer": {"ingress": [{"ip": address}]}});
+        assert_eq!(exposures(&[balancer]), [expected], "{value} {address}");
+    }
+}
+
+#[test]
+fn routes_lead_across_namespaces() {
+    let edge = json!({"namespace": "edge"});
+    let spec = json!({"type": "ExternalName", "externalName": "web.shop.svc.cluster.local"});
+    let mut foreign = ingress();
+    foreign.1["metadata"] = edge.clone();
+    let alias = ("Service", json!({"metadata": edge, "spec": spec}));
+    assert_eq!(exposures(&[service("ClusterIP"), alias, foreign]), [Exposed]);
+
+    let rules = json!([{"backendRefs": [{"name": "web", "namespace": "shop"}]}]);
+    for (parent, class, expected) in [
+        ("Gateway", "envoy", vec![Exposed]),
+        ("Gateway", "gke-l7-rilb", vec![Internal]),
+        ("Service", "envoy", Vec::new()),
+    ] {
+        let spec = json!({"parentRefs": [{"kind": parent, "name": "web"}], "rules": rules});
+        let route = ("HTTPRoute", json!({"metadata": edge, "spec": spec}));
+        let gateway = ("Gateway", json!({"metadata": edge, "spec": {"gatewayClassName": class}}));
+        assert_eq!(
+            exposures(&[service("ClusterIP"), route, gateway]),
+            expected,
+            "{parent} {class}"
+        );
+    }
+}
+
+#[test]
+fn a_way_that_the_agent_cannot_follow_is_unknown() {
+    let mut on_host = containers();
+    on_host["containers"][0]["ports"] = json!([{"containerPort": 80, "hostPort": 80}]);
+    assert_eq!(routes(&mut cluster(&on_host, &[]))[0].exposure, Unknown);
+
+    let mut with_istio = cluster(&containers(), &[service("ClusterIP")]);
+    with_istio.routing.other_router = Some("Istio");
+    assert_eq!(routes(&mut with_istio)[0].exposure, Unknown);
+
+    let binding = ("TargetGroupBinding", json!({"spec": {"serviceRef": {"name": "web"}}}));
+    assert_eq!(exposures(&[service("ClusterIP"), binding]), [Unknown]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_a_lasting_failure_makes_a_kind_unreadable() {
+    let mut routing = Routing::default();
+    routing.set_readable("Gateway", false);
+    routing.set_readable("Ingress", true);
+    routing.set_readable("Ingress", false);
+    assert_eq!(routing.unreadable_kinds(), ["Gateway"]);
+
+    tokio::time::advance(ROUTING_OUTAGE_MAX).await;
+    routing.set_readable("Ingress", false);
+    assert_eq!(routing.unreadable_kinds(), ["Gateway", "Ingress"]);
+}
