@@ -133,10 +133,14 @@ impl RepositoryHistory {
     }
 
     fn deadline(&self, finding: &Finding) -> Option<Deadline> {
+        self.schedule.deadline(&self.due_facts(finding))
+    }
+
+    fn due_facts(&self, finding: &Finding) -> DueFacts {
         let is_attacked = finding.kev.is_some() || finding.is_malware();
         let is_unrated = finding.severity == SeverityRank::Unknown;
 
-        self.schedule.deadline(&DueFacts {
+        DueFacts {
             severity: if is_attacked && is_unrated {
                 SeverityRank::Critical
             } else {
@@ -147,7 +151,7 @@ impl RepositoryHistory {
             exposure: self.exposure,
             ssvc: finding.ssvc,
             listed_at: finding.kev.as_ref().map(|kev| kev.added),
-        })
+        }
     }
 }
 
@@ -209,6 +213,12 @@ impl FindingHistory for RepositoryHistory {
 
     fn latest_start(&self, finding: &Finding) -> Option<Timestamp> {
         self.deadline(finding)?.latest_start
+    }
+
+    fn explain_target(&self, finding: &Finding) -> Option<String> {
+        let deadline = self.deadline(finding).filter(|_| self.schedule == Schedule::Bod2604)?;
+        let start = self.first_seen(finding).or(deadline.latest_start);
+        Some(self.schedule.explain(&self.due_facts(finding), start.map(|it| deadline.due_at(it))))
     }
 
     fn has_exploited_target(&self) -> bool {

@@ -17,8 +17,9 @@ pub const REASON_CHARS_MAX: usize = 300;
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Read timeout. The API server sends a bookmark about once a minute.
 pub const READ_TIMEOUT: Duration = Duration::from_secs(150);
-/// The duration of one watch, in seconds. The next watch resumes where it ended.
-pub const WATCH_S: u32 = 300;
+/// The duration of one watch, in seconds. The next watch resumes where it ended. It is below
+/// [`READ_TIMEOUT`], because some API servers send no bookmarks.
+pub const WATCH_S: u32 = 120;
 /// The initial and maximum delay of the exponential backoff.
 pub const PAUSE: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(60));
 

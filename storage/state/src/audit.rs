@@ -26,7 +26,6 @@ use kedge_model::command::{Command, Entry, Outcome, Response};
 use kedge_model::decision;
 use kedge_model::exception;
 use kedge_model::group;
-use kedge_model::history;
 use kedge_model::import;
 use kedge_model::inventory;
 use kedge_model::key;
@@ -43,6 +42,7 @@ use kedge_model::role;
 use kedge_model::scan;
 use kedge_model::source;
 use kedge_model::tokens::{AccountName, Caller};
+use kedge_model::{exposure, history};
 use kedge_storage::kv::{Txn, View, prefix_end};
 
 rows! {
@@ -254,6 +254,17 @@ fn of_history(history: &history::AssetHistory) -> String {
     subject
 }
 
+fn of_exposure(settings: &exposure::Settings) -> String {
+    let mut subject = format!("preset={}", settings.preset.map_or("none", |_| "bod-26-04"));
+    for rule in &settings.rules {
+        subject.push_str(if rule.is_exposed { "; exposed:" } else { "; internal:" });
+
+        let set = rule.conditions().into_iter().filter(|(_, pattern)| !pattern.is_empty());
+        subject.extend(set.map(|(name, pattern)| format!(" {name}={pattern}")));
+    }
+    subject
+}
+
 fn of_admission(change: &admission::Change) -> String {
     match change {
         admission::Change::Put { name, .. }
@@ -319,6 +330,7 @@ fn subject_of(change: &Entity) -> String {
         }
         Entity::Verdict(_) | Entity::Ledger(_) | Entity::Ticket(_) => String::new(),
         Entity::History(history::Change::Import(history)) => of_history(history),
+        Entity::Exposure(exposure::Change::SetSettings { settings, .. }) => of_exposure(settings),
         Entity::Usage(_) | Entity::Exposure(_) => String::new(),
         Entity::Approval(_) | Entity::Build(_) | Entity::Waiver(_) => String::new(),
         Entity::Decision(_) | Entity::Triage(_) | Entity::FirstSeen(_) => String::new(),

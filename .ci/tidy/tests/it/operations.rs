@@ -47,7 +47,8 @@ fn request_types() -> BTreeSet<&'static str> {
 /// Returns the fields of each pattern in the server that destructures the type `name`.
 fn patterns(name: &str) -> Vec<&'static str> {
     let mut found = Vec::new();
-    for Source { text, .. } in under(&["node/app/src/"]) {
+    // The client's dry run shares the conversion of the audit retention.
+    for Source { text, .. } in under(&["node/app/src/", "node/api/src/kedge/audit.rs"]) {
         for (at, _) in text.match_indices(name) {
             let rest = &text[at + name.len()..];
             let is_whole = !text[..at].ends_with(char::is_alphanumeric);

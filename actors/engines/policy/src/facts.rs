@@ -114,6 +114,9 @@ pub trait FindingHistory: std::fmt::Debug + Sync {
     /// Returns the time from which the target counts, unless the finding was seen earlier.
     fn latest_start(&self, finding: &Finding) -> Option<Timestamp>;
 
+    /// Returns the inputs of the target, unless they are only the finding's severity and exploitation.
+    fn explain_target(&self, finding: &Finding) -> Option<String>;
+
     /// Returns true if known exploited vulnerabilities have a target of their own.
     fn has_exploited_target(&self) -> bool;
 }

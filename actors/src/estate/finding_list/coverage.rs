@@ -10,6 +10,7 @@ use kedge_artifact::package::PackageKind;
 use kedge_artifact::problem::Problem;
 use kedge_estate::Numbers;
 use kedge_matcher::ecosystem_of;
+use kedge_model::exposure::Exposure;
 
 /// Problem codes for packages that were not matched against any data.
 const GAPS: [&str; 3] = ["advisory_data_missing", "distro_unknown", "nvd_data_missing"];
@@ -112,6 +113,8 @@ pub struct AssetCoverage {
     pub pending: u64,
     pub not_analyzed: u64,
     pub failed: u64,
+    /// The running images that a filter for exposed assets omits because their exposure is unknown.
+    pub unknown_exposure: u64,
     /// Whether the filters or team rules need the labels or base of an image that was not read.
     pub lacks_details: bool,
     /// Whether the findings are still those of the previous generation.
@@ -145,6 +148,7 @@ impl AssetCoverage {
             pending: cache.pending(scope).len(),
             not_analyzed: scope.len() - analyzed.len(),
             failed: failed.len() as u64,
+            unknown_exposure: unknown_exposure_count(cache, filter),
             lacks_details: cache.needs_details(filter)
                 && !(cache.details.missing.is_empty() && cache.details.unreadable.is_empty()),
             is_updating: cache.feed_update.is_some(),
@@ -156,6 +160,15 @@ impl AssetCoverage {
             },
         }
     }
+}
+
+fn unknown_exposure_count(cache: &Cache, filter: &AssetFilter) -> u64 {
+    if filter.exposure != Some(Exposure::Exposed) {
+        return 0;
+    }
+
+    let unknown = AssetFilter { exposure: Some(Exposure::Unknown), ..filter.clone() };
+    unknown.select(cache).intersection_len(&filter.running_assets(&cache.table))
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 
 use super::controllers::{Controller, KINDS};
 use super::objects::{Metadata, Node as NodeObject, NodeInfo, Pod as PodObject, PodSpec};
-use super::routing::{Entrance, Routing, Target};
+use super::routing::{Entrance, POD, Routing, Target};
 use crate::Route;
 use crate::limits::REPORT_GAP;
 use kedge_api::anchore::inventory::Labels;
@@ -224,6 +224,8 @@ impl Cluster {
 
     pub(super) fn put_pod(&mut self, object: &PodObject, round: u32) {
         let PodObject { metadata, .. } = object;
+        self.routing.put_pod(object, round);
+
         let namespace = metadata.namespace.as_str();
         let Some(to) = (self.route)(namespace) else { return };
         let running: Box<[_]> = object.running().map(|fields| self.container(fields)).collect();
@@ -265,6 +267,8 @@ impl Cluster {
     }
 
     pub(super) fn delete_pod(&mut self, object: &Metadata) {
+        self.routing.delete(&(POD, object.namespace.clone(), object.name.clone()));
+
         let namespace = self.namespaces.get_mut(object.namespace.as_str());
         if let Some(namespace) = namespace
             && namespace.pods.remove(object.uid.as_str()).is_some()
@@ -274,6 +278,8 @@ impl Cluster {
     }
 
     pub(super) fn keep_pods(&mut self, round: u32) {
+        self.routing.keep(POD, round);
+
         for namespace in self.namespaces.values_mut() {
             let before = namespace.pods.len();
             namespace.pods.retain(|_, pod| pod.round == round);

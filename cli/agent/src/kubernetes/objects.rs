@@ -83,6 +83,7 @@ pub(super) struct PodSpec {
 struct ContainerSpec {
     name: String,
     image: String,
+    args: Option<Vec<String>>,
     ports: Option<Vec<ContainerPort>>,
 }
 
@@ -126,6 +127,13 @@ fn digest(image_id: &str) -> &str {
 }
 
 impl PodSpec {
+    /// Returns the value of a container's argument, given as `--name=value` or as two arguments.
+    pub(super) fn argument(&self, name: &str) -> Option<&str> {
+        let mut all = self.containers.iter().flat_map(|container| container.args.iter().flatten());
+        let found = all.find_map(|argument| argument.strip_prefix(name))?;
+        found.strip_prefix('=').or_else(|| all.next().map(String::as_str))
+    }
+
     /// Returns true if the pod can listen on an address of its node.
     pub(super) fn is_on_host(&self) -> bool {
         let containers = self.init_containers.iter().chain(&self.containers);

@@ -12,6 +12,7 @@ pub(super) use entrances::Entrance;
 use super::api::Api;
 use super::cluster::{Cluster, Namespace};
 use super::follow::{Kind, follow};
+use super::objects::Pod;
 use crate::Logger;
 use crate::limits::{DISCOVERY_INTERVAL, ROUTING_OUTAGE_MAX};
 use crate::nodes::FailureLog;
@@ -43,6 +44,7 @@ const KINDS: [(&str, &str, &[&str]); 10] = [
 ];
 
 const DISCOVERY: &str = "APIGroup";
+pub(super) const POD: &str = "Pod";
 
 /// The API groups of products that route to Services with objects that the agent does not read.
 const OTHER_ROUTERS: [(&str, &str); 13] = [
@@ -83,11 +85,34 @@ pub(super) struct Routing {
 
 impl Routing {
     fn put(&mut self, kind: &'static str, object: Object, round: u32) {
-        let key = object.key(kind);
-        let facts = object.facts(kind);
+        self.insert(object.key(kind), object.facts(kind), round);
+    }
 
+    /// Keeps the pod of an ingress controller whose arguments add routes.
+    pub(super) fn put_pod(&mut self, pod: &Pod, round: u32) {
+        if let Some(facts) = objects::controller_facts(pod) {
+            self.insert(
+                (POD, pod.metadata.namespace.clone(), pod.metadata.name.clone()),
+                facts,
+                round,
+            );
+        }
+    }
+
+    fn insert(&mut self, key: Key, facts: Facts, round: u32) {
         self.has_changed |= self.objects.get(&key).is_none_or(|(known, _)| *known != facts);
         self.objects.insert(key, (facts, round));
+    }
+
+    pub(super) fn delete(&mut self, key: &Key) {
+        self.has_changed |= self.objects.remove(key).is_some();
+    }
+
+    /// Removes the objects of a kind that its latest list did not contain.
+    pub(super) fn keep(&mut self, kind: &str, round: u32) {
+        let count = self.objects.len();
+        self.objects.retain(|key, (_, own)| key.0 != kind || *own == round);
+        self.has_changed |= self.objects.len() != count;
     }
 
     fn set_readable(&mut self, kind: &'static str, is_readable: bool) {
@@ -193,16 +218,11 @@ impl<const INDEX: usize> Kind for OfKind<INDEX> {
     }
 
     fn delete(self, cluster: &mut Cluster) {
-        cluster.routing.objects.remove(&self.0.key(Self::NAME));
-        cluster.routing.has_changed = true;
+        cluster.routing.delete(&self.0.key(Self::NAME));
     }
 
     fn listed(cluster: &mut Cluster, round: u32) {
-        let routing = &mut cluster.routing;
-        let count = routing.objects.len();
-
-        routing.objects.retain(|(kind, ..), (_, own)| *kind != Self::NAME || *own == round);
-        routing.has_changed |= routing.objects.len() != count;
+        cluster.routing.keep(Self::NAME, round);
     }
 
     fn set_current(cluster: &mut Cluster, is_current: bool) {

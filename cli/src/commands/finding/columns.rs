@@ -32,10 +32,12 @@ pub(super) fn of(group: FindingGrouping) -> Vec<Column<FindingRow>> {
         columns.push(wide("RISK REMOVED", |row| format!("{:.1}", row.risk_removed).into()));
     }
 
-    columns.extend([
-        wide("EXPOSED", |row: &FindingRow| count(row.exposed_asset_count)),
-        wide("DUE REASON", |row| row.due_reason.as_str().into()),
-    ]);
+    columns.push(if matches!(group, FindingGrouping::Asset | FindingGrouping::Finding) {
+        wide("EXPOSURE", |row: &FindingRow| row.asset.exposure.map_or("", |it| it.as_str()).into())
+    } else {
+        wide("EXPOSED", |row: &FindingRow| count(row.exposed_asset_count))
+    });
+    columns.push(wide("DUE REASON", |row| row.due_reason.as_str().into()));
     columns
 }
 

@@ -95,6 +95,10 @@ async fn update_exposure(
     client: &Client,
     args: &SettingsArgs,
 ) -> Result<ExposureSettings, Failure> {
+    if args.exposure_rule.len() > 1 && args.exposure_rule.iter().any(|rule| rule.0.is_none()) {
+        return Err(Failure::usage("--exposure-rule none cannot be combined with other rules"));
+    }
+
     let is_read_only = args.preset.is_none() && args.exposure_rule.is_empty();
     let stored = match client.call(GetExposureSettings {}).await {
         // Nodes before 0.27 lack the route.
@@ -126,6 +130,9 @@ async fn update_exposure(
 
     let updated = client.call(PutExposureSettings { body }).await?;
     session.ui.note("updated the exposure settings");
+    for rule in stored.rules.iter().filter(|rule| !updated.rules.contains(rule)) {
+        session.ui.note(&format!("removed the rule {rule}"));
+    }
     Ok(updated)
 }
 

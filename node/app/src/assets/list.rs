@@ -5,7 +5,7 @@ use super::passing::PassingSample;
 use super::window::Window;
 use crate::Context;
 use crate::error::AppError;
-use crate::findings::exposure::to_fields;
+use crate::findings::exposure::{to_fields, unknown_warning};
 use crate::findings::list::{Reader, UPDATING, to_finding_counts, to_kind};
 use crate::handler::Handlers;
 use crate::identity::Identity;
@@ -479,5 +479,6 @@ pub(crate) fn warnings(reader: &AssetReader<'_>) -> Vec<String> {
         (coverage.is_updating, UPDATING),
         (coverage.lacks_details, no_labels),
     ];
-    all.into_iter().filter(|(applies, _)| *applies).map(|(_, text)| text.to_owned()).collect()
+    let texts = all.into_iter().filter(|(applies, _)| *applies).map(|(_, text)| text.to_owned());
+    texts.chain(unknown_warning(coverage.unknown_exposure, "running image")).collect()
 }

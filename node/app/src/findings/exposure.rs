@@ -73,6 +73,17 @@ pub(crate) const fn to_exposure(exposure: Exposure) -> api::Exposure {
     }
 }
 
+/// Warns that a list of exposed things omits `count` of them, which may be exposed too.
+pub(crate) fn unknown_warning(count: u64, noun: &str) -> Option<String> {
+    let plural = if count == 1 { "" } else { "s" };
+    (count > 0).then(|| {
+        format!(
+            "Not included: {count} {noun}{plural} with unknown exposure. Run 'kedgectl workload list \
+             --exposure unknown -o wide' for the reasons."
+        )
+    })
+}
+
 /// Returns the fields `exposure` and `exposure_reason` of a row.
 pub(crate) fn to_fields(assessment: Option<Assessment>) -> (Option<api::Exposure>, String) {
     assessment.map(|it| (Some(to_exposure(it.exposure)), it.reason)).unwrap_or_default()

@@ -8,7 +8,7 @@ pub(crate) use query::{Reader, normalize};
 use crate::Context;
 use crate::assets::list::to_verdict;
 use crate::error::AppError;
-use crate::findings::exposure::to_fields;
+use crate::findings::exposure::{to_fields, unknown_warning};
 use crate::handler::Handlers;
 use crate::identity::Identity;
 use crate::runtime::inventory::running::placement_warning;
@@ -192,6 +192,7 @@ pub(crate) fn coverage_warnings(coverage: &AssetCoverage) -> Vec<String> {
         let count = assets(coverage.incomplete);
         warnings.push(format!("Findings may be missing for {count}: {}.", gaps.join(", ")));
     }
+    warnings.extend(unknown_warning(coverage.unknown_exposure, "running image"));
     if coverage.is_updating {
         warnings.push(UPDATING.to_owned());
     }

@@ -9,7 +9,7 @@ use crate::assets::list::{self as assets, Rank, lowercase};
 use crate::assets::passing::PassingSample;
 use crate::assets::window::Window;
 use crate::error::AppError;
-use crate::findings::exposure::to_exposure;
+use crate::findings::exposure::{to_exposure, unknown_warning};
 use crate::findings::list::to_finding_counts;
 use crate::findings::teams;
 use crate::handler::Handlers;
@@ -204,10 +204,13 @@ impl Listing {
         let mut entries = self.entries(&states);
         let visible: BTreeSet<&str> = entries.iter().map(|it| &*it.workload.cluster).collect();
         self.filter(reader, &states, &mut entries);
+        let exposure_warning = self.filter_exposure(&mut entries);
+
         let mut clusters = self.clusters(&entries);
         clusters.retain(|it| !self.is_limited || visible.contains(it.name.as_str()));
         let is_selected = |name: &String| self.cluster.as_ref().is_none_or(|it| it == name);
         let mut page = WorkloadPage { warnings: assets::warnings(reader), ..Default::default() };
+        page.warnings.extend(exposure_warning);
         for ClusterSummary { name, last_seen, stale, .. } in &clusters {
             page.warnings.extend((*stale && is_selected(name)).then(|| {
                 format!(
@@ -259,7 +262,23 @@ impl Listing {
         entries
     }
 
-    /// Applies all filters except `cluster` and `verdict`.
+    /// Returns a warning if the result may lack exposed workloads.
+    fn filter_exposure(&self, entries: &mut Vec<Entry<'_>>) -> Option<String> {
+        let wanted = self.exposure?;
+        let exposure = |entry: &Entry<'_>| to_exposure(entry.workload.exposure.exposure);
+
+        let is_in_cluster = |entry: &&Entry<'_>| {
+            self.cluster.as_ref().is_none_or(|it| *it == entry.workload.cluster)
+        };
+        let unknown =
+            entries.iter().filter(is_in_cluster).filter(|it| exposure(it) == Exposure::Unknown);
+        let warning = unknown_warning(unknown.count() as u64, "workload");
+
+        entries.retain(|entry| exposure(entry) == wanted);
+        warning.filter(|_| wanted == Exposure::Exposed)
+    }
+
+    /// Applies all filters except `cluster`, `exposure` and `verdict`.
     fn filter(
         &self,
         reader: &AssetReader<'_>,
@@ -271,7 +290,6 @@ impl Listing {
             let is_of = |team: &String| it.teams(states).contains(team.as_str());
             self.namespace.as_ref().is_none_or(|name| *name == it.workload.namespace)
                 && self.image.is_none_or(runs)
-                && self.exposure.is_none_or(|own| own == to_exposure(it.workload.exposure.exposure))
                 && (self.teams.is_empty() || self.teams.iter().any(is_of))
         });
         if let Some(text) = &self.text {

@@ -95,6 +95,11 @@ async fn an_agent_without_routes_leaves_exposure_unknown() {
     let page = fixture.expect_assets("unknown", &[&web]).await;
     let reason = "The agent of cluster other does not report routes";
     assert_eq!(page["rows"][0]["asset"]["exposure_reason"], reason);
+
+    for list in ["findings", "assets", "workloads"] {
+        let page = get(&fixture.node.admin, &format!("/kedge/v1/{list}?exposure=exposed")).await;
+        assert!(page["warnings"].to_string().contains("with unknown exposure"), "{page}");
+    }
 }
 
 #[tokio::test]
@@ -157,6 +162,9 @@ async fn under_the_preset_an_old_listing_is_overdue_in_lists_and_gates() {
         assert_eq!(fixture.list("overdue=true").await["finding_count"], count);
         assert_eq!(get(admin, &check).await["evaluations"][0]["final_action"], action);
     }
+
+    let detail = get(admin, &format!("{check}&detail=true")).await.to_string();
+    assert!(detail.contains("(target=3 days from its KEV listing, "), "{detail}");
     assert_eq!(fixture.list("").await["rows"][0]["due_at"], "2020-01-04T00:00:00Z");
 }
 

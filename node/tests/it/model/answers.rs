@@ -44,6 +44,7 @@ impl Comparison {
             Self::Verdicts | Self::Alerts | Self::Workload => &["reconcile_verdicts"],
             Self::Findings | Self::FalseFixes | Self::Totals | Self::Search(_) => &[],
             Self::Sightings => &["update_triage"],
+            Self::Exposures => &["supersede_builds"],
             Self::Tickets => &["update_triage", "send_notifications"],
             Self::Announcements => &["announce_alerts"],
             Self::Issues => &["announce_alerts", "send_notifications"],

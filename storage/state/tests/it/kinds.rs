@@ -25,15 +25,20 @@ use std::collections::BTreeSet;
 /// Builds a cluster with a row of every kind. Rows that can belong to an account belong to `acme`,
 /// and each document has distinct bytes. Add new kinds last, so that earlier rows keep their bytes.
 pub(crate) fn full() -> World {
+    let mut world = full_23();
+    (24..=27).for_each(|level| world.raise_to(level));
+    crate::exposure::fill(&mut world);
+    world
+}
+
+/// Like `full`, for cluster version 23.
+fn full_23() -> World {
     let mut world = full_20();
     (21..=23).for_each(|level| world.raise_to(level));
     crate::usage::fill(&mut world);
     crate::builds::fill(&mut world);
     world.ok(node(), crate::decisions::record_package_name());
     crate::alert_series::fill(&mut world);
-
-    (24..=27).for_each(|level| world.raise_to(level));
-    crate::exposure::fill(&mut world);
     world
 }
 
@@ -323,6 +328,11 @@ fn rows_of_version_20_keep_their_bytes() {
     assert_golden(&full_20(), "rows-v20.txt");
 }
 
+#[test]
+fn rows_of_version_23_keep_their_bytes() {
+    assert_golden(&full_23(), "rows-v23.txt");
+}
+
 /// A difference here is a change to the on-disk format, which needs a new version with a migration.
 /// `UPDATE_GOLDEN=1` adds new rows to the file.
 #[test]
@@ -337,10 +347,10 @@ fn every_kind_keeps_its_bytes() {
         assert!(found.is_empty(), "{keyspace:?} is in use: who owns its rows?");
     }
     if std::env::var_os("UPDATE_GOLDEN").is_some() {
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/testdata/rows-v23.txt");
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/testdata/rows-v27.txt");
         std::fs::write(path, rows(&world, Keyspace::ALL)).unwrap();
     }
-    assert_golden(&world, "rows-v23.txt");
+    assert_golden(&world, "rows-v27.txt");
 }
 
 /// The second store receives the log as bytes, in batches.

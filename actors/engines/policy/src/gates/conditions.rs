@@ -352,8 +352,13 @@ impl<'a> VulnerabilityFilter<'a> {
         let created = detected.map(|time| format!("(max_days_since_creation={})", day(time)));
         let first_seen = self.age.as_ref().and_then(|age| age.history.first_seen(finding));
         let first_seen = first_seen.map(|time| format!("(first_seen={})", day(time)));
+        let by_due_date = self.age.as_ref().filter(|age| age.overdue.is_some());
+        let target = by_due_date.and_then(|age| age.history.explain_target(finding));
+        let target = target.map(|text| format!("(target={text})"));
+
+        let dates: String = [created, first_seen, target].into_iter().flatten().collect();
         let [nvd, others] = self.ratings.notes(finding);
-        format!("{nvd}{}{}{others}", created.unwrap_or_default(), first_seen.unwrap_or_default())
+        format!("{nvd}{dates}{others}")
     }
 }
 

@@ -71,7 +71,7 @@ fn a_name_matches_in_every_spelling_that_its_registry_accepts() {
     for (kind, stored, trigger, params, count) in [
         (PackageKind::Python, "pyyaml", "denylist", "name=PyYAML", 1),
         (PackageKind::Python, "ruamel-yaml", "denylist", "name=ruamel.yaml", 1),
-        (PackageKind::Python, "pyyaml", "metadata", "name=Flask,PyYAML;name_comparison=in", 1),
+        (PackageKind::Python, "pyyaml", "metadata", "name=PyYAML;name_comparison==", 1),
         (PackageKind::Python, "pyyaml", "metadata", "name=PyYAML;name_comparison=!=", 0),
         (PackageKind::Nuget, "Newtonsoft.Json", "denylist", "name=newtonsoft.json", 1),
         (PackageKind::Npm, "JSONStream", "denylist", "name=jsonstream", 0),

@@ -32,6 +32,10 @@ impl FindingHistory for History {
         None
     }
 
+    fn explain_target(&self, _: &Finding) -> Option<String> {
+        None
+    }
+
     fn has_exploited_target(&self) -> bool {
         self.has_exploited_target
     }

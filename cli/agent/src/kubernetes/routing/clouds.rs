@@ -3,10 +3,8 @@
 use kedge_api::anchore::inventory::Labels;
 use std::net::IpAddr;
 
-/// Annotations with the value that makes a load balancer internal. `*` is any value that is set.
-const INTERNAL_ANNOTATIONS: [(&str, &str); 19] = [
-    ("alb.ingress.kubernetes.io/scheme", "internal"),
-    ("appgw.ingress.kubernetes.io/use-private-ip", "true"),
+/// Annotations with the value that makes a Service's load balancer internal. `*` is any value that is set.
+const SERVICE_ANNOTATIONS: [(&str, &str); 16] = [
     ("cloud.google.com/load-balancer-type", "internal"),
     ("networking.gke.io/load-balancer-type", "internal"),
     ("load-balancer.hetzner.cloud/disable-public-network", "true"),
@@ -23,30 +21,50 @@ const INTERNAL_ANNOTATIONS: [(&str, &str); 19] = [
     ("service.beta.kubernetes.io/scw-loadbalancer-private", "true"),
     ("service.kubernetes.io/ibm-load-balancer-cloud-provider-ip-type", "private"),
     ("service.kubernetes.io/qcloud-loadbalancer-internal-subnetid", "*"),
-    ("kubernetes.io/ingress.class", "gce-internal"),
 ];
 
 const AWS_SCHEME: &str = "service.beta.kubernetes.io/aws-load-balancer-scheme";
 
-/// The Gateway classes of GKE's internal load balancers start with these.
-const INTERNAL_CLASSES: [&str; 2] = ["gke-l7-rilb", "gke-l7-cross-regional-internal"];
+/// A part of the ingress class, and an annotation with its value. Other controllers ignore the annotation.
+const INGRESS_ANNOTATIONS: [(&str, &str, &str); 3] = [
+    ("alb", "alb.ingress.kubernetes.io/scheme", "internal"),
+    ("application-gateway", "appgw.ingress.kubernetes.io/use-private-ip", "true"),
+    ("gce-internal", "kubernetes.io/ingress.class", "gce-internal"),
+];
 
-/// `addresses` are those in the object's status. A public one shows that the cloud has ignored the
+/// The Gateway classes of GKE's internal load balancers start with these.
+const GATEWAY_CLASSES: [&str; 2] = ["gke-l7-rilb", "gke-l7-cross-regional-internal"];
+
+fn has(annotations: &Labels, key: &str, wanted: &str) -> bool {
+    let value = annotations.get(key).filter(|value| !value.is_empty());
+    value.is_some_and(|value| wanted == "*" || value.eq_ignore_ascii_case(wanted))
+}
+
+/// `addresses` are those in the object's status. They can show that the cloud has ignored the
 /// annotation, for example because it is for another cloud.
-pub(super) fn is_internal<'a>(
-    annotations: &Labels,
-    class: &str,
-    mut addresses: impl Iterator<Item = &'a str>,
-) -> bool {
-    let has = |(key, wanted): &(&str, &str)| {
-        let value = annotations.get(*key).filter(|value| !value.is_empty());
-        value.is_some_and(|value| *wanted == "*" || value.eq_ignore_ascii_case(wanted))
+pub(super) fn is_internal_service(annotations: &Labels, addresses: &[&str]) -> bool {
+    let is_on_aws = addresses.iter().any(|address| address.ends_with(".amazonaws.com"));
+    let applies = |(key, wanted): &(&str, &str)| {
+        has(annotations, key, wanted) && (!is_on_aws || key.contains("/aws-"))
     };
-    let is_declared = INTERNAL_ANNOTATIONS.iter().any(has)
-        || INTERNAL_CLASSES.iter().any(|prefix| class.starts_with(prefix));
 
     // The scheme takes precedence over the older annotation.
-    is_declared && !has(&(AWS_SCHEME, "internet-facing")) && !addresses.any(is_public)
+    SERVICE_ANNOTATIONS.iter().any(applies)
+        && !has(annotations, AWS_SCHEME, "internet-facing")
+        && !addresses.iter().copied().any(is_public)
+}
+
+pub(super) fn is_internal_ingress(annotations: &Labels, class: &str, addresses: &[&str]) -> bool {
+    let applies = |(part, key, wanted): &(&str, &str, &str)| {
+        class.contains(part) && has(annotations, key, wanted)
+    };
+    INGRESS_ANNOTATIONS.iter().any(applies) && !addresses.iter().copied().any(is_public)
+}
+
+/// `annotations` are those for the Service that the Gateway's controller creates.
+pub(super) fn is_internal_gateway(annotations: &Labels, class: &str, addresses: &[&str]) -> bool {
+    GATEWAY_CLASSES.iter().any(|prefix| class.starts_with(prefix))
+        || is_internal_service(annotations, addresses)
 }
 
 fn is_public(address: &str) -> bool {

@@ -1,7 +1,7 @@
 //! Follows load balancers and routes to the pods behind them.
 
 use super::objects::{Facts, Frontend, Name, Parent, Reach, Route, Service};
-use super::{Key, Routing};
+use super::{Key, POD, Routing};
 use crate::limits::SERVICE_ALIASES_MAX;
 use kedge_api::kedge::triage::Exposure;
 use std::collections::HashMap;
@@ -36,18 +36,22 @@ impl Routing {
     pub(in crate::kubernetes) fn entrances(&self) -> Entrances {
         let mut all = Entrances::new();
         let mut services = Vec::new();
+        let mut router = self.other_router;
 
         for (key, (facts, _)) in &self.objects {
             match facts {
                 Facts::Route(route) => self.add_route(&mut all, key, route),
                 Facts::Service(service) => services.push((key, service)),
+                Facts::PortMap => router = router.or(Some("an ingress controller's ConfigMap")),
                 Facts::Gateway(_) => {}
             }
         }
 
         // A route comes first, because its host says more than the name of a Service.
         for ((_, namespace, name), service) in services {
-            for entrance in self.of_service(&format!("Service {namespace}/{name}"), service) {
+            for entrance in
+                Self::of_service(&format!("Service {namespace}/{name}"), service, router)
+            {
                 self.add(&mut all, &(namespace.clone(), name.clone()), entrance);
             }
         }
@@ -58,7 +62,11 @@ impl Routing {
         Some(&self.objects.get(&(kind, namespace.clone(), name.clone()))?.0)
     }
 
-    fn of_service(&self, label: &str, service: &Service) -> impl Iterator<Item = Entrance> {
+    fn of_service(
+        label: &str,
+        service: &Service,
+        router: Option<&str>,
+    ) -> impl Iterator<Item = Entrance> {
         let own = match service.reach {
             Reach::None => None,
             Reach::LoadBalancer => Some((Exposure::Exposed, "load balancer")),
@@ -70,16 +78,20 @@ impl Routing {
         };
         let own = own.map(|(exposure, way)| Entrance::new(exposure, format!("{label}, {way}")));
 
-        let router = self.other_router.filter(|_| !service.selector.is_empty());
+        let router = router.filter(|_| !service.selector.is_empty());
         let possible = router.map(|router| {
-            let description = format!("{label}, which a route of {router} may expose");
+            let description =
+                format!("{label}, which {router} may expose; kedge cannot read its routes");
             Entrance::new(Exposure::Unknown, description)
         });
         own.into_iter().chain(possible)
     }
 
     fn add_route(&self, all: &mut Entrances, (kind, namespace, name): &Key, route: &Route) {
-        let mut description = format!("{kind} {namespace}/{name}");
+        let mut description = match *kind {
+            POD => format!("Default backend of the ingress controller in {namespace}"),
+            _ => format!("{kind} {namespace}/{name}"),
+        };
         description.extend(route.hosts.first().map(|host| format!(", host {host}")));
         if route.hosts.iter().any(|host| *host != route.hosts[0]) {
             description.push_str(" and others");
@@ -103,7 +115,9 @@ impl Routing {
             Parent::Own(frontend) => frontend.clone(),
             Parent::Gateway(name) => match self.facts("Gateway", name) {
                 Some(Facts::Gateway(frontend)) => frontend.clone(),
-                Some(Facts::Service(_) | Facts::Route(_)) | None => Frontend::default(),
+                Some(Facts::Service(_) | Facts::Route(_) | Facts::PortMap) | None => {
+                    Frontend::default()
+                }
             },
         };
 

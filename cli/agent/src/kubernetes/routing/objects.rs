@@ -1,6 +1,7 @@
 //! The fields of the objects that route traffic, and what the agent keeps of them.
 
 use super::{Key, Target, clouds};
+use crate::kubernetes::objects::Pod;
 use kedge_api::anchore::inventory::Labels;
 use serde::Deserialize;
 use serde_json::Value;
@@ -31,6 +32,8 @@ pub(super) enum Facts {
     Service(Service),
     Gateway(Frontend),
     Route(Route),
+    /// An ingress controller that takes routes from a `ConfigMap`, which the agent may not read.
+    PortMap,
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -77,7 +80,7 @@ pub(super) struct Route {
 pub(super) enum Parent {
     Own(Frontend),
     Gateway(Name),
-    /// A load balancer that is not declared in the cluster.
+    /// A load balancer that is not declared in the cluster, or an ingress controller.
     Unknown,
 }
 
@@ -102,6 +105,23 @@ fn all<'a>(value: &'a Value, name: &str) -> Vec<&'a Value> {
     let mut found = Vec::new();
     collect(value, name, &mut found);
     found
+}
+
+/// Reads the arguments that the ingress controllers for NGINX and `HAProxy` share.
+pub(super) fn controller_facts(Pod { metadata, spec, .. }: &Pod) -> Option<Facts> {
+    let maps = ["--tcp-services-configmap", "--udp-services-configmap", "--configmap-tcp-services"];
+    if maps.iter().any(|name| spec.argument(name).is_some()) {
+        return Some(Facts::PortMap);
+    }
+
+    let (namespace, name) = spec.argument("--default-backend-service")?.split_once('/')?;
+    let namespace = if namespace.starts_with("$(") { &metadata.namespace } else { namespace };
+    Some(Facts::Route(Route {
+        hosts: Vec::new(),
+        parents: vec![Parent::Unknown],
+        services: vec![(namespace.to_owned(), name.to_owned())],
+        has_other_backend: false,
+    }))
 }
 
 impl Object {
@@ -133,10 +153,9 @@ impl Object {
         self.metadata.annotations.get(key).map(String::as_str)
     }
 
-    fn has_internal_load_balancer(&self) -> bool {
+    fn addresses(&self) -> Vec<&str> {
         let points = items(&self.status["loadBalancer"]["ingress"]);
-        let addresses = points.flat_map(|point| [text(&point["ip"]), text(&point["hostname"])]);
-        clouds::is_internal(&self.metadata.annotations, "", addresses)
+        points.flat_map(|point| [text(&point["ip"]), text(&point["hostname"])]).collect()
     }
 
     fn service(&self) -> Service {
@@ -145,9 +164,11 @@ impl Object {
             self.annotation("cloud.google.com/neg").is_some_and(|it| it.contains("exposed_ports"));
         let is_global = self.annotation("service.cilium.io/global") == Some("true");
 
+        let is_internal =
+            clouds::is_internal_service(&self.metadata.annotations, &self.addresses());
         let reach = match text(&spec["type"]) {
             _ if items(&spec["externalIPs"]).next().is_some() => Reach::ExternalAddress,
-            "LoadBalancer" if !self.has_internal_load_balancer() => Reach::LoadBalancer,
+            "LoadBalancer" if !is_internal => Reach::LoadBalancer,
             _ if has_groups => Reach::EndpointGroup,
             _ if is_global => Reach::NotLocal,
             "LoadBalancer" => Reach::InternalLoadBalancer,
@@ -170,13 +191,14 @@ impl Object {
 
     fn gateway(&self) -> Frontend {
         let class = text(&self.spec["gatewayClassName"]);
-        let addresses = items(&self.status["addresses"]).map(|address| text(&address["value"]));
+        let addresses: Vec<_> =
+            items(&self.status["addresses"]).map(|it| text(&it["value"])).collect();
 
         let infrastructure = Labels::deserialize(&self.spec["infrastructure"]["annotations"]);
         let annotations = infrastructure.unwrap_or_default();
         Frontend {
             class: class.to_owned(),
-            is_internal: clouds::is_internal(&annotations, class, addresses),
+            is_internal: clouds::is_internal_gateway(&annotations, class, &addresses),
         }
     }
 
@@ -196,7 +218,8 @@ impl Object {
 
         let class = self.annotation("kubernetes.io/ingress.class");
         let class = class.unwrap_or(text(&self.spec["ingressClassName"])).to_owned();
-        let is_internal = self.has_internal_load_balancer();
+        let is_internal =
+            clouds::is_internal_ingress(&self.metadata.annotations, &class, &self.addresses());
         let hosts = items(&self.spec["rules"]).filter_map(|rule| rule["host"].as_str());
         Route {
             hosts: hosts.map(str::to_owned).collect(),

@@ -83,11 +83,27 @@ fn a_public_address_overrides_an_internal_annotation() {
         ("true", "10.1.2.3", Internal),
         ("true", "20.1.2.3", Exposed),
         ("false", "10.1.2.3", Exposed),
+        ("true", "web.elb.eu-west-1.amazonaws.com", Exposed),
     ] {
         let mut balancer = service("LoadBalancer");
         balancer.1["metadata"] = json!({"annotations": {AZURE_INTERNAL: value}});
         balancer.1["status"] = json!({"loadBalancer": {"ingress": [{"ip": address}]}});
         assert_eq!(exposures(&[balancer]), [expected], "{value} {address}");
+    }
+}
+
+#[test]
+fn an_annotation_for_another_controller_makes_no_ingress_internal() {
+    let scheme = "alb.ingress.kubernetes.io/scheme";
+    for (class, key, value, expected) in [
+        ("alb", scheme, "internal", Internal),
+        ("nginx", scheme, "internal", Exposed),
+        ("nginx", AZURE_INTERNAL, "true", Exposed),
+    ] {
+        let mut route = ingress();
+        route.1["spec"]["ingressClassName"] = class.into();
+        route.1["metadata"] = json!({"annotations": {key: value}});
+        assert_eq!(exposures(&[service("ClusterIP"), route]), [expected], "{class} {key}");
     }
 }
 
@@ -129,6 +145,25 @@ fn a_way_that_the_agent_cannot_follow_is_unknown() {
 
     let binding = ("TargetGroupBinding", json!({"spec": {"serviceRef": {"name": "web"}}}));
     assert_eq!(exposures(&[service("ClusterIP"), binding]), [Unknown]);
+}
+
+#[test]
+fn the_arguments_of_an_ingress_controller_add_routes() {
+    for (args, expected) in [
+        (json!(["--default-backend-service=$(POD_NAMESPACE)/web"]), vec![Unknown]),
+        (json!(["--default-backend-service", "shop/other"]), Vec::new()),
+        (json!(["--tcp-services-configmap", "edge/tcp"]), vec![Unknown]),
+    ] {
+        let mut cluster = cluster(&containers(), &[service("ClusterIP")]);
+        let pod = json!({"metadata": {"uid": "c", "name": "controller", "namespace": "shop"},
+            "spec": {"containers": [{"name": "c", "image": "controller:1", "args": args}]}});
+        let pod: Pod = serde_json::from_value(pod).unwrap();
+
+        cluster.put_pod(&pod, 1);
+        assert_eq!(routes(&mut cluster).iter().map(|it| it.exposure).collect::<Vec<_>>(), expected);
+        cluster.delete_pod(&pod.metadata);
+        assert_eq!(routes(&mut cluster), []);
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,7 +1,7 @@
 //! The settings that an account has exactly once. An omitted field keeps the node's value.
 
 use super::archive_rule::{self, ArchiveRule};
-use super::{Kind, Mistake, SETTINGS, Settings, Update, explicit_spec, require_name};
+use super::{Kind, Mistake, SETTINGS, Settings, Update, explicit_spec, mistake, require_name};
 use crate::commands::config::node::Node;
 use crate::commands::config::resource::{Key, Resource};
 use crate::exit::Failure;
@@ -126,6 +126,15 @@ impl Settings for AccountSettings {
     fn normalize(&mut self, key: &mut Key) -> Result<(), Mistake> {
         if let Some(rules) = &mut self.archive_rules {
             archive_rule::normalize(rules)?;
+        }
+
+        for (index, rule) in self.exposure_rules.iter().flatten().enumerate() {
+            let conditions =
+                [&rule.cluster, &rule.namespace, &rule.ingress_class, &rule.repository];
+            if conditions.iter().all(|pattern| pattern.is_empty()) {
+                let field = format!("spec.exposure_rules[{index}]");
+                return Err(mistake(&field, "set cluster, namespace, ingress_class or repository"));
+            }
         }
         require_name(key)
     }

@@ -21,6 +21,7 @@ use kedge_api::kedge::finding_list::{
     ALL_STATES, FINDING_PAGE_DEFAULT, FINDING_PAGE_MAX, ListFindingsQuery,
 };
 use kedge_api::kedge::summary::ApproximateQuery;
+use kedge_api::kedge::triage::TargetPreset;
 use kedge_api::query::parse_list;
 use kedge_artifact::advisory::SeverityRank;
 use kedge_artifact::digest::Digest;
@@ -250,7 +251,6 @@ fn parse(
         limit,
     } = query;
     debug_assert!(view.is_none());
-    let ago = |days: u32| now.plus_ms(-i64::from(days) * DAY_MS);
     let findings = FindingFilter {
         text: trimmed(text),
         vulnerabilities: parse_ids("vulnerability", vulnerability)?,
@@ -263,8 +263,8 @@ fn parse(
         min_epss: check_epss(min_epss)?,
         fixable,
         origin: origin.map(from_origin),
-        seen_after: max_age_days.map(ago),
-        seen_before: min_age_days.map(ago),
+        seen_after: days_before(now, max_age_days),
+        seen_before: days_before(now, min_age_days),
         overdue,
         assignee: trimmed(assignee),
         decision,
@@ -272,8 +272,6 @@ fn parse(
         ..FindingFilter::default()
     };
     let assets = AssetFilter {
-        include_older: assets == Some(api::AssetScope::All),
-        only_superseded: assets == Some(api::AssetScope::Superseded),
         kind: kind.map(from_kind),
         running,
         exposure: exposure.map(from_exposure),
@@ -283,17 +281,29 @@ fn parse(
         label: trimmed(label),
         base: parse_digest("base", base)?,
         absent_from: parse_digest("absent_from", absent_from)?,
-        ..visible.clone()
+        ..with_scope(visible, assets)
     };
-    let preview = preset.map(from_preset);
-    let query = FindingQuery { assets, findings, preview, ..layout(group, sort, offset, limit) };
+    let query = FindingQuery { assets, findings, ..layout(group, sort, preset, offset, limit) };
     Ok((query, [cluster, namespace, application].map(trimmed)))
 }
 
 /// Returns a query without filters.
+fn days_before(now: Timestamp, days: Option<u32>) -> Option<Timestamp> {
+    days.map(|days| now.plus_ms(-i64::from(days) * DAY_MS))
+}
+
+fn with_scope(visible: &AssetFilter, scope: Option<api::AssetScope>) -> AssetFilter {
+    AssetFilter {
+        include_older: scope == Some(api::AssetScope::All),
+        only_superseded: scope == Some(api::AssetScope::Superseded),
+        ..visible.clone()
+    }
+}
+
 fn layout(
     group: Option<api::FindingGrouping>,
     sort: Option<api::FindingOrder>,
+    preset: Option<TargetPreset>,
     offset: Option<u64>,
     limit: Option<usize>,
 ) -> FindingQuery {
@@ -302,6 +312,7 @@ fn layout(
     FindingQuery {
         grouping,
         order: sort.map_or(default, from_order),
+        preview: preset.map(from_preset),
         offset: offset.unwrap_or(0),
         limit: limit.unwrap_or(FINDING_PAGE_DEFAULT),
         ..FindingQuery::default()
