@@ -30,7 +30,7 @@ NEVER_RUN = ("agent", "scan", "db", "login", "migrate")
 NOT_PAGES = ("/download/", "/export/", "/console/assets/", "/console/api?", "/stream")
 # Not a part of a version, a name or an ID.
 NUMBER = re.compile(r"(?<![\w.:#@/-])\d{1,3}(?:,\d{3})*(?![\w.:%-])")
-ROW_UNIT = re.compile(r"\d .*(asset|image|workload|vulnerabilit|CVE|upgrade|package|running)")
+ROW_UNIT = re.compile(r"\d .*(asset|image|workload|vulnerabilit|CVE|upgrade|package|running|exposed)")
 # The rows of a table differ only in their data, so a few of them stand for all.
 LINKS_OF_A_KIND = 2
 
