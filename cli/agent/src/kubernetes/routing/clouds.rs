@@ -63,7 +63,8 @@ pub(super) fn is_internal_ingress(annotations: &Labels, class: &str, addresses: 
 
 /// `annotations` are those for the Service that the Gateway's controller creates.
 pub(super) fn is_internal_gateway(annotations: &Labels, class: &str, addresses: &[&str]) -> bool {
-    GATEWAY_CLASSES.iter().any(|prefix| class.starts_with(prefix))
+    let has_internal_class = GATEWAY_CLASSES.iter().any(|prefix| class.starts_with(prefix));
+    (has_internal_class && !addresses.iter().copied().any(is_public))
         || is_internal_service(annotations, addresses)
 }
 

@@ -178,3 +178,10 @@ async fn only_a_lasting_failure_makes_a_kind_unreadable() {
     routing.set_readable("Ingress", false);
     assert_eq!(routing.unreadable_kinds(), ["Gateway", "Ingress"]);
 }
+
+#[test]
+fn a_public_address_overrides_an_internal_gateway_class() {
+    let is_internal =
+        |address| clouds::is_internal_gateway(&Labels::new(), "gke-l7-rilb", &[address]);
+    assert_eq!(["10.1.2.3", "34.1.2.3"].map(is_internal), [true, false]);
+}
