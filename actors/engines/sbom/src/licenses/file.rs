@@ -275,7 +275,7 @@ mod tests {
 
     #[test]
     fn a_short_text_that_refers_to_nothing_is_unrecognized() {
-        let terms = "Copies of this program are allowed as long as nobody earns money with them, and this text stays.";
+        let terms = "Copies of this program are allowed as long as they are never sold for money, and this text stays.";
         let referral = "You can use this program under the terms of either license in the files next to this one.";
 
         assert_eq!(licenses(terms), [UNRECOGNIZED_TEXT]);
