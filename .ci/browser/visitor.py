@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from axe_core_python.base import AXE_SCRIPT  # type: ignore[import-untyped]
-from selenium.common.exceptions import TimeoutException
+from selenium.common.exceptions import StaleElementReferenceException, TimeoutException
 from selenium.webdriver import Chrome, ChromeOptions, ChromeService
 from selenium.webdriver.common.by import By
 from selenium.webdriver.common.keys import Keys
@@ -122,10 +122,17 @@ class Visitor:
         return element
 
     def click(self, path: str) -> None:
-        element = self.visible(path)
-        # The driver does not scroll to an element that only the top bar covers.
-        self.browser.execute_script("arguments[0].scrollIntoView({block: 'nearest'})", element)
-        element.click()
+        """Finds the element again if its page is replaced before the click."""
+
+        def click_visible(_: Chrome) -> bool:
+            element = self.visible(path)
+            # The driver does not scroll to an element that only the top bar covers.
+            self.browser.execute_script("arguments[0].scrollIntoView({block: 'nearest'})", element)
+            element.click()
+            return True
+
+        waiting = WebDriverWait(self.browser, PATIENCE_S, 0.1, [StaleElementReferenceException])
+        waiting.until(click_visible, f"the page kept changing under {path}")
         self.clicks += 1
 
     def search(self, text: str) -> None:
