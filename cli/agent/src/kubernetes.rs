@@ -11,6 +11,7 @@ mod api;
 mod cluster;
 mod controllers;
 mod credentials;
+mod discovery;
 mod follow;
 mod impersonation;
 mod objects;

@@ -470,3 +470,14 @@ async fn a_silent_cluster_is_named_and_its_images_keep_their_team() {
     node.admin.until(ASSETS_OF_TEAM, |page| page["row_count"] == 0).await;
     assert!(!node.admin.get(DOCTOR).await.text.contains("has not reported"));
 }
+
+#[tokio::test]
+async fn doctor_names_the_routes_that_an_agent_cannot_read() {
+    let node = TestNode::start().await;
+    let routing = json!({"unreadable_kinds": ["Ingress"], "routes": []});
+    let report = json!({"cluster_name": "prod", "timestamp": "2026-01-01T10:00:00Z",
+        "namespaces": [{"uid": "n", "name": "shop", "routing": routing}]});
+    node.admin.post("/v2/kubernetes-inventory", &report).await;
+
+    assert!(node.admin.get(DOCTOR).await.text.contains("cannot read the routes of Ingress"));
+}

@@ -1,6 +1,7 @@
 //! The Kubernetes API client: paginated lists and watches.
 
 use super::credentials::Login;
+use super::discovery::{self, ApiGroup};
 use super::impersonation::Impersonation;
 use crate::limits::{
     CHANGE_BYTES_MAX, CONNECT_TIMEOUT, ERROR_BYTES_MAX, PAGE_BYTES_MAX, PAGE_ITEMS, READ_TIMEOUT,
@@ -172,6 +173,15 @@ impl Api {
     }
 
     async fn get(&self, path: &str, query: &[(&str, &str)]) -> Result<Response, Error> {
+        self.get_as("application/json", path, query).await
+    }
+
+    async fn get_as(
+        &self,
+        media_types: &str,
+        path: &str,
+        query: &[(&str, &str)],
+    ) -> Result<Response, Error> {
         let mut url = self.access.server.clone();
         if let Ok(mut segments) = url.path_segments_mut() {
             segments.pop_if_empty().extend(path.split('/'));
@@ -181,7 +191,7 @@ impl Api {
         let http = self.client(credentials.identity.as_ref())?;
         let request =
             http.request(Method::GET, &url).await.map_err(|fault| self.unreachable(fault))?;
-        let mut request = request.headers(self.headers.clone()).header(ACCEPT, "application/json");
+        let mut request = request.headers(self.headers.clone()).header(ACCEPT, media_types);
         if let Some(token) = &credentials.token {
             request = request.header(AUTHORIZATION, format!("Bearer {}", token.as_str()));
         }
@@ -222,22 +232,11 @@ impl Api {
         Ok(bytes)
     }
 
-    /// Returns the names of the installed API groups.
-    pub(super) async fn groups(&self) -> Result<Vec<String>, Error> {
-        #[derive(Deserialize)]
-        struct GroupList {
-            groups: Vec<Group>,
-        }
-
-        #[derive(Deserialize)]
-        struct Group {
-            name: String,
-        }
-
-        let bytes = self.body(self.get("apis", &[]).await?, PAGE_BYTES_MAX).await?;
-        let list: GroupList = serde_json::from_slice(&bytes)
-            .map_err(|error| self.malformed(format!("failed to parse the API groups: {error}")))?;
-        Ok(list.groups.into_iter().map(|group| group.name).collect())
+    pub(super) async fn groups(&self) -> Result<Vec<ApiGroup>, Error> {
+        let response = self.get_as(discovery::MEDIA_TYPES, "apis", &[]).await?;
+        let bytes = self.body(response, PAGE_BYTES_MAX).await?;
+        discovery::parse(&bytes)
+            .map_err(|error| self.malformed(format!("failed to parse the API groups: {error}")))
     }
 
     /// Reads a list page by page. Returns the resource version to watch from.

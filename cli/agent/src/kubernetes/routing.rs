@@ -1,11 +1,13 @@
 //! The ways into a cluster, as its objects declare them. No connection is tested.
 //!
 //! `objects` has the fields of Services, Ingresses, Gateways and routes, `clouds` recognizes internal
-//! load balancers, and `entrances` follows each route to the Services behind it.
+//! load balancers, `routers` recognizes products with other routes, and `entrances` follows each
+//! route to the Services behind it.
 
 mod clouds;
 mod entrances;
 mod objects;
+mod routers;
 
 pub(super) use entrances::Entrance;
 
@@ -30,7 +32,7 @@ use tokio::time::Instant;
 const GATEWAY_VERSIONS: &[&str] = &["v1", "v1beta1", "v1alpha3", "v1alpha2"];
 
 /// The name, the API path and the [`Kind::VERSIONS`] of each kind.
-const KINDS: [(&str, &str, &[&str]); 10] = [
+const KINDS: [(&str, &str, &[&str]); 18] = [
     ("Service", "api/v1/services", &[]),
     ("Ingress", "apis/networking.k8s.io/v1/ingresses", &[]),
     ("Gateway", "apis/gateway.networking.k8s.io/{}/gateways", GATEWAY_VERSIONS),
@@ -41,27 +43,18 @@ const KINDS: [(&str, &str, &[&str]); 10] = [
     ("UDPRoute", "apis/gateway.networking.k8s.io/{}/udproutes", GATEWAY_VERSIONS),
     ("Route", "apis/route.openshift.io/{}/routes", &["v1"]),
     ("TargetGroupBinding", "apis/elbv2.k8s.aws/{}/targetgroupbindings", &["v1beta1"]),
+    ("EKS TargetGroupBinding", "apis/eks.amazonaws.com/{}/targetgroupbindings", &["v1"]),
+    ("GlobalAccelerator", "apis/aga.k8s.aws/{}/globalaccelerators", &["v1beta1"]),
+    ("IngressRoute", "apis/traefik.io/{}/ingressroutes", &["v1alpha1"]),
+    ("IngressRouteTCP", "apis/traefik.io/{}/ingressroutetcps", &["v1alpha1"]),
+    ("IngressRouteUDP", "apis/traefik.io/{}/ingressrouteudps", &["v1alpha1"]),
+    ("TraefikService", "apis/traefik.io/{}/traefikservices", &["v1alpha1"]),
+    ("Middleware", "apis/traefik.io/{}/middlewares", &["v1alpha1"]),
+    ("VirtualService", "apis/networking.istio.io/{}/virtualservices", &["v1", "v1beta1"]),
 ];
 
 const DISCOVERY: &str = "APIGroup";
 pub(super) const POD: &str = "Pod";
-
-/// The API groups of products that route to Services with objects that the agent does not read.
-const OTHER_ROUTERS: [(&str, &str); 13] = [
-    ("apisix.apache.org", "APISIX"),
-    ("configuration.konghq.com", "Kong"),
-    ("gateway.solo.io", "Gloo"),
-    ("getambassador.io", "Emissary"),
-    ("ingress.k8s.ngrok.com", "ngrok"),
-    ("ingress.v1.haproxy.org", "HAProxy"),
-    ("k8s.nginx.org", "NGINX"),
-    ("networking.istio.io", "Istio"),
-    ("ngrok.k8s.ngrok.com", "ngrok"),
-    ("projectcontour.io", "Contour"),
-    ("serving.knative.dev", "Knative"),
-    ("traefik.containo.us", "Traefik"),
-    ("traefik.io", "Traefik"),
-];
 
 /// The kind, namespace and name of an object.
 type Key = (&'static str, String, String);
@@ -78,7 +71,7 @@ enum Health {
 pub(super) struct Routing {
     /// Each with the number of the list that it is from.
     objects: BTreeMap<Key, (Facts, u32)>,
-    other_router: Option<&'static str>,
+    other_router: Option<String>,
     health: BTreeMap<&'static str, Health>,
     pub(super) has_changed: bool,
 }
@@ -236,8 +229,7 @@ async fn follow_other_routers(api: &Api, cluster: &Mutex<Cluster>, logger: &Logg
         match api.groups().await {
             Ok(groups) => {
                 trouble.record_success();
-                let is_installed = |(group, _): &&(&str, &str)| groups.iter().any(|it| it == group);
-                let router = OTHER_ROUTERS.iter().find(is_installed).map(|(_, name)| *name);
+                let router = routers::find(&groups);
 
                 let routing = &mut cluster.lock().routing;
                 routing.has_changed |= routing.other_router != router;
@@ -266,6 +258,14 @@ pub(super) async fn follow_all(api: &Api, cluster: &Mutex<Cluster>, logger: &Log
         follow::<OfKind<7>>(api, cluster, logger).boxed(),
         follow::<OfKind<8>>(api, cluster, logger).boxed(),
         follow::<OfKind<9>>(api, cluster, logger).boxed(),
+        follow::<OfKind<10>>(api, cluster, logger).boxed(),
+        follow::<OfKind<11>>(api, cluster, logger).boxed(),
+        follow::<OfKind<12>>(api, cluster, logger).boxed(),
+        follow::<OfKind<13>>(api, cluster, logger).boxed(),
+        follow::<OfKind<14>>(api, cluster, logger).boxed(),
+        follow::<OfKind<15>>(api, cluster, logger).boxed(),
+        follow::<OfKind<16>>(api, cluster, logger).boxed(),
+        follow::<OfKind<17>>(api, cluster, logger).boxed(),
         follow_other_routers(api, cluster, logger).boxed(),
     ];
     join_all(followers).await;

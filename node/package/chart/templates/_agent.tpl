@@ -37,8 +37,17 @@ rules:
   - apiGroups: [route.openshift.io]
     resources: [routes]
     verbs: [list, watch]
-  - apiGroups: [elbv2.k8s.aws]
+  - apiGroups: [eks.amazonaws.com, elbv2.k8s.aws]
     resources: [targetgroupbindings]
+    verbs: [list, watch]
+  - apiGroups: [aga.k8s.aws]
+    resources: [globalaccelerators]
+    verbs: [list, watch]
+  - apiGroups: [traefik.io]
+    resources: [ingressroutes, ingressroutetcps, ingressrouteudps, middlewares, traefikservices]
+    verbs: [list, watch]
+  - apiGroups: [networking.istio.io]
+    resources: [virtualservices]
     verbs: [list, watch]
 {{- if .certificate }}
   # The key of an admission webhook is in an annotation of its configuration.

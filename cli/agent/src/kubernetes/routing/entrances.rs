@@ -36,13 +36,13 @@ impl Routing {
     pub(in crate::kubernetes) fn entrances(&self) -> Entrances {
         let mut all = Entrances::new();
         let mut services = Vec::new();
-        let mut router = self.other_router;
+        let mut router = self.other_router.as_deref();
 
         for (key, (facts, _)) in &self.objects {
             match facts {
                 Facts::Route(route) => self.add_route(&mut all, key, route),
                 Facts::Service(service) => services.push((key, service)),
-                Facts::PortMap => router = router.or(Some("an ingress controller's ConfigMap")),
+                Facts::OtherRouter(name) => router = router.or(Some(name)),
                 Facts::Gateway(_) => {}
             }
         }
@@ -115,7 +115,7 @@ impl Routing {
             Parent::Own(frontend) => frontend.clone(),
             Parent::Gateway(name) => match self.facts("Gateway", name) {
                 Some(Facts::Gateway(frontend)) => frontend.clone(),
-                Some(Facts::Service(_) | Facts::Route(_) | Facts::PortMap) | None => {
+                Some(Facts::Service(_) | Facts::Route(_) | Facts::OtherRouter(_)) | None => {
                     Frontend::default()
                 }
             },

@@ -32,8 +32,8 @@ pub(super) enum Facts {
     Service(Service),
     Gateway(Frontend),
     Route(Route),
-    /// An ingress controller that takes routes from a `ConfigMap`, which the agent may not read.
-    PortMap,
+    /// Describes an object that may expose any Service in a way that the agent cannot follow.
+    OtherRouter(&'static str),
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -111,7 +111,7 @@ fn all<'a>(value: &'a Value, name: &str) -> Vec<&'a Value> {
 pub(super) fn controller_facts(Pod { metadata, spec, .. }: &Pod) -> Option<Facts> {
     let maps = ["--tcp-services-configmap", "--udp-services-configmap", "--configmap-tcp-services"];
     if maps.iter().any(|name| spec.argument(name).is_some()) {
-        return Some(Facts::PortMap);
+        return Some(Facts::OtherRouter("an ingress controller's ConfigMap"));
     }
 
     let (namespace, name) = spec.argument("--default-backend-service")?.split_once('/')?;
@@ -135,7 +135,16 @@ impl Object {
             "Gateway" => Facts::Gateway(self.gateway()),
             "Ingress" => Facts::Route(self.ingress()),
             "Route" => Facts::Route(self.openshift_route()),
-            "TargetGroupBinding" => Facts::Route(self.target_group_binding()),
+            "TargetGroupBinding" | "EKS TargetGroupBinding" => {
+                Facts::Route(self.target_group_binding())
+            }
+            // It gives public addresses also to internal load balancers.
+            "GlobalAccelerator" => Facts::OtherRouter("a GlobalAccelerator"),
+            "IngressRoute" | "IngressRouteTCP" | "IngressRouteUDP" => {
+                Facts::Route(self.traefik_route(Parent::Own(self.frontend())))
+            }
+            "TraefikService" | "Middleware" => Facts::Route(self.traefik_route(Parent::Unknown)),
+            "VirtualService" => Facts::Route(self.virtual_service()),
             _ => Facts::Route(self.gateway_route()),
         }
     }
@@ -147,6 +156,18 @@ impl Object {
     fn reference(&self, reference: &Value) -> Name {
         let namespace = reference["namespace"].as_str().unwrap_or(&self.metadata.namespace);
         (namespace.to_owned(), text(&reference["name"]).to_owned())
+    }
+
+    /// Returns the Service that a DNS name in this namespace would resolve to.
+    fn service_at(&self, host: &str) -> Option<Name> {
+        match host.split('.').collect::<Vec<_>>()[..] {
+            [""] => None,
+            [name] => Some(self.local(name)),
+            [name, namespace] | [name, namespace, "svc", ..] => {
+                Some((namespace.into(), name.into()))
+            }
+            _ => None,
+        }
     }
 
     fn annotation(&self, key: &str) -> Option<&str> {
@@ -176,15 +197,7 @@ impl Object {
             _ => Reach::None,
         };
 
-        let alias_of = match text(&spec["externalName"]).split('.').collect::<Vec<_>>()[..] {
-            [""] => None,
-            [name] => Some(self.local(name)),
-            [name, namespace] | [name, namespace, "svc", ..] => {
-                Some((namespace.into(), name.into()))
-            }
-            _ => None,
-        };
-
+        let alias_of = self.service_at(text(&spec["externalName"]));
         let selector = Labels::deserialize(&spec["selector"]).ok();
         Service { selector: Target::encode(selector.as_ref()), reach, alias_of }
     }
@@ -202,6 +215,14 @@ impl Object {
         }
     }
 
+    fn frontend(&self) -> Frontend {
+        let class = self.annotation("kubernetes.io/ingress.class");
+        let class = class.unwrap_or(text(&self.spec["ingressClassName"])).to_owned();
+        let is_internal =
+            clouds::is_internal_ingress(&self.metadata.annotations, &class, &self.addresses());
+        Frontend { class, is_internal }
+    }
+
     fn ingress(&self) -> Route {
         let named = all(&self.spec, "service").into_iter().map(|service| text(&service["name"]));
         let mut services: Vec<Name> = named.map(|name| self.local(name)).collect();
@@ -216,14 +237,10 @@ impl Object {
             }
         }
 
-        let class = self.annotation("kubernetes.io/ingress.class");
-        let class = class.unwrap_or(text(&self.spec["ingressClassName"])).to_owned();
-        let is_internal =
-            clouds::is_internal_ingress(&self.metadata.annotations, &class, &self.addresses());
         let hosts = items(&self.spec["rules"]).filter_map(|rule| rule["host"].as_str());
         Route {
             hosts: hosts.map(str::to_owned).collect(),
-            parents: vec![Parent::Own(Frontend { class, is_internal })],
+            parents: vec![Parent::Own(self.frontend())],
             services,
             has_other_backend: false,
         }
@@ -261,9 +278,52 @@ impl Object {
         }
     }
 
+    /// The Services behind a `TraefikService` are found in that object.
+    fn traefik_route(&self, parent: Parent) -> Route {
+        let spec = &self.spec;
+        let listed = ["services", "mirrors"].into_iter().flat_map(|name| all(spec, name));
+        let single =
+            ["service", "fallback", "mirroring"].into_iter().flat_map(|name| all(spec, name));
+        let backends = listed.flat_map(items).chain(single);
+        let services = backends.filter(|backend| backend["kind"] != "TraefikService");
+
+        let rules = all(spec, "match").into_iter().map(text);
+        let hosts = rules.filter_map(|rule| rule.split_once("Host(`")?.1.split('`').next());
+
+        Route {
+            hosts: hosts.map(str::to_owned).collect(),
+            parents: vec![parent],
+            services: services.map(|service| self.reference(service)).collect(),
+            has_other_backend: false,
+        }
+    }
+
+    /// Without a gateway, it applies only within the mesh. Without hosts, another one delegates to it.
+    fn virtual_service(&self) -> Route {
+        let hosts: Vec<_> = items(&self.spec["hosts"]).map(|host| text(host).to_owned()).collect();
+        let gateways = all(&self.spec, "gateways").into_iter().flat_map(items);
+        let gateways = gateways.map(text).filter(|gateway| *gateway != "mesh");
+        let mut parents: Vec<_> = gateways
+            .map(|gateway| Parent::Own(Frontend { class: gateway.to_owned(), is_internal: false }))
+            .collect();
+        parents.extend(hosts.is_empty().then_some(Parent::Unknown));
+
+        let destinations = all(&self.spec, "host").into_iter();
+        let services: Vec<_> = destinations.map(|host| self.service_at(text(host))).collect();
+        Route {
+            hosts,
+            parents,
+            has_other_backend: services.contains(&None),
+            services: services.into_iter().flatten().collect(),
+        }
+    }
+
     /// AWS's controller also creates bindings for Ingresses and Services, which are read directly.
     fn target_group_binding(&self) -> Route {
-        let is_generated = self.metadata.labels.keys().any(|key| key.contains(".k8s.aws/stack"));
+        let is_stack = |key: &String| {
+            key.contains(".k8s.aws/stack") || key.contains(".eks.amazonaws.com/stack")
+        };
+        let is_generated = self.metadata.labels.keys().any(is_stack);
         Route {
             hosts: Vec::new(),
             parents: (!is_generated).then_some(Parent::Unknown).into_iter().collect(),

@@ -1,5 +1,6 @@
 //! The exposure of one pod, under the objects of each case.
 
+use super::super::discovery;
 use super::super::objects::Metadata;
 use super::*;
 use Exposure::{Exposed, Internal, Unknown};
@@ -139,12 +140,14 @@ fn a_way_that_the_agent_cannot_follow_is_unknown() {
     on_host["containers"][0]["ports"] = json!([{"containerPort": 80, "hostPort": 80}]);
     assert_eq!(routes(&mut cluster(&on_host, &[]))[0].exposure, Unknown);
 
-    let mut with_istio = cluster(&containers(), &[service("ClusterIP")]);
-    with_istio.routing.other_router = Some("Istio");
-    assert_eq!(routes(&mut with_istio)[0].exposure, Unknown);
+    let mut with_kong = cluster(&containers(), &[service("ClusterIP")]);
+    with_kong.routing.other_router = Some("Kong".into());
+    assert_eq!(routes(&mut with_kong)[0].exposure, Unknown);
 
-    let binding = ("TargetGroupBinding", json!({"spec": {"serviceRef": {"name": "web"}}}));
-    assert_eq!(exposures(&[service("ClusterIP"), binding]), [Unknown]);
+    for kind in ["TargetGroupBinding", "EKS TargetGroupBinding", "GlobalAccelerator"] {
+        let object = (kind, json!({"spec": {"serviceRef": {"name": "web"}}}));
+        assert_eq!(exposures(&[service("ClusterIP"), object]), [Unknown], "{kind}");
+    }
 }
 
 #[test]
@@ -184,4 +187,60 @@ fn a_public_address_overrides_an_internal_gateway_class() {
     let is_internal =
         |address| clouds::is_internal_gateway(&Labels::new(), "gke-l7-rilb", &[address]);
     assert_eq!(["10.1.2.3", "34.1.2.3"].map(is_internal), [true, false]);
+}
+
+#[test]
+fn traefik_exposes_the_services_that_its_objects_name() {
+    let route = |backend| {
+        let middlewares = [json!({"name": "web"})];
+        json!({"routes": [{"match": "Host(`a.example`)", "middlewares": middlewares, "services": [backend]}]})
+    };
+
+    for (kind, spec, expected) in [
+        ("IngressRoute", route(json!({"name": "web"})), vec![Exposed]),
+        ("IngressRouteTCP", route(json!({"name": "web", "namespace": "shop"})), vec![Exposed]),
+        ("IngressRoute", route(json!({"name": "other"})), Vec::new()),
+        ("IngressRoute", route(json!({"name": "web", "kind": "TraefikService"})), Vec::new()),
+        ("TraefikService", json!({"weighted": {"services": [{"name": "web"}]}}), vec![Unknown]),
+        ("TraefikService", json!({"mirroring": {"name": "web"}}), vec![Unknown]),
+        ("Middleware", json!({"errors": {"service": {"name": "web"}}}), vec![Unknown]),
+    ] {
+        let object = (kind, json!({"spec": spec}));
+        assert_eq!(exposures(&[service("ClusterIP"), object]), expected, "{kind} {spec}");
+    }
+}
+
+#[test]
+fn a_virtual_service_exposes_only_through_a_gateway() {
+    for (hosts, gateways, destination, expected) in [
+        (json!(["*"]), json!(["edge/public"]), "web", vec![Exposed]),
+        (json!(["*"]), json!(["mesh", "public"]), "web.shop.svc.cluster.local", vec![Exposed]),
+        (json!(["*"]), json!(["public"]), "other", Vec::new()),
+        (json!(["*"]), json!(["public"]), "entry.example.com", vec![Unknown]),
+        (json!(["web"]), json!(["mesh"]), "web", Vec::new()),
+        (json!(["web"]), Value::Null, "web", Vec::new()),
+        (Value::Null, Value::Null, "web", vec![Unknown]),
+    ] {
+        let http = json!([{"route": [{"destination": {"host": destination}}]}]);
+        let spec = json!({"hosts": hosts, "gateways": gateways, "http": http});
+        let object = ("VirtualService", json!({"spec": spec}));
+        assert_eq!(exposures(&[service("ClusterIP"), object]), expected, "{spec}");
+    }
+}
+
+#[test]
+fn a_router_is_recognized_by_its_group_or_by_a_kind() {
+    let find = |list: Value| routers::find(&discovery::parse(list.to_string().as_bytes()).unwrap());
+    let with_kind = |group, kind| {
+        let resources = [json!({"responseKind": {"kind": kind}}), json!({"resource": "other"})];
+        find(
+            json!({"items": [{"metadata": {"name": group}, "versions": [{"resources": resources}]}]}),
+        )
+    };
+
+    assert_eq!(find(json!({"groups": [{"name": "projectcontour.io"}]})).unwrap(), "Contour");
+    assert_eq!(with_kind("zalando.org", "RouteGroup").unwrap(), "a RouteGroup of zalando.org");
+    assert_eq!(with_kind("zalando.org", "Stack"), None);
+    assert_eq!(with_kind("config.openshift.io", "Ingress"), None);
+    assert!(with_kind("notopenshift.io", "Ingress").is_some());
 }

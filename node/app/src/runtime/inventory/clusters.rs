@@ -23,6 +23,10 @@ use std::sync::Arc;
 
 const CHECK: &str = "inventory";
 
+/// What an agent reads from some kinds, and the consequence if it cannot.
+const TEMPLATES: (&str, &str) = ("pod templates", "the images of idle workloads may be missing");
+const ROUTES: (&str, &str) = ("routes", "no workload counts as internal");
+
 /// Returns the contexts of each cluster, without the namespaces that its later reports omit.
 async fn last_reports(
     cx: &Context,
@@ -112,10 +116,10 @@ async fn check_accounts(cx: &Context) -> Result<Vec<Finding>, AppError> {
 
             if newest.last_seen < cx.now().plus_ms(-INVENTORY_CURRENT_MS) {
                 findings.push(silent_cluster(newest));
-            } else if let Some(document) = load_unless_lost(cx, newest.document).await?
-                && !document.unreadable_kinds.is_empty()
-            {
-                findings.push(unreadable_kinds(newest, &document.unreadable_kinds));
+            } else if let Some(document) = load_unless_lost(cx, newest.document).await? {
+                let routes = document.routing.as_ref().map(|routing| &*routing.unreadable_kinds);
+                findings.extend(unreadable_kinds(newest, &document.unreadable_kinds, TEMPLATES));
+                findings.extend(unreadable_kinds(newest, routes.unwrap_or_default(), ROUTES));
             }
         }
     }
@@ -138,13 +142,21 @@ fn silent_cluster(Inventory { account, runtime, cluster, last_seen, .. }: &Inven
     Finding::new(Level::Warn, CHECK, message, advice)
 }
 
-fn unreadable_kinds(Inventory { account, cluster, .. }: &Inventory, kinds: &[String]) -> Finding {
+fn unreadable_kinds(
+    Inventory { account, cluster, .. }: &Inventory,
+    kinds: &[String],
+    (content, consequence): (&str, &str),
+) -> Option<Finding> {
+    if kinds.is_empty() {
+        return None;
+    }
+
     let message = format!(
-        "the agent of cluster {cluster} of account {account} cannot read the pod templates of {}; \
-         the images of idle workloads may be missing",
+        "the agent of cluster {cluster} of account {account} cannot read the {content} of {}; \
+         {consequence}",
         kinds.join(", ")
     );
     let advice = "allow list and watch for these kinds in the agent's ClusterRole; see \
                   docs/reference/kubernetes.md";
-    Finding::new(Level::Warn, CHECK, message, advice)
+    Some(Finding::new(Level::Warn, CHECK, message, advice))
 }
