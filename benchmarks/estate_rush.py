@@ -151,6 +151,8 @@ class Rush:
         entry = {"registry": self.registry, "registry_type": "docker_v2", "registry_verify": False}
         client.call("POST", "/v2/registries?validate=false", entry)
         triage.set_team_rules(client)
+        if self.options.preset == pathlib.Path(self.kedge).parent:
+            client.call("PUT", "/kedge/v1/exposure-settings", {"preset": "bod-26-04", "rules": []})
 
         record = client.get("/v2/policies?detail=true")[0]
         record["policy"] = policy(self.incident.id) | {"id": record["policy_id"]}
@@ -303,6 +305,7 @@ def parse_options() -> argparse.Namespace:
     add("--nodes", type=int, default=1, help="number of nodes (default: 1)")
     add("--accounts", type=int, default=1, help="number of accounts (default: 1)")
     add("--neighbor", action="store_true", help="add a small account with one person")
+    add("--preset", type=lambda path: pathlib.Path(path).resolve(), metavar="BIN_DIR", help="the build that uses bod-26-04")
     add("--seconds", type=int, default=40, help="duration of the ordinary traffic (default: 40)")
     add("--work", type=pathlib.Path, help="keep data, logs and figures.json in this new directory")
     add("--port", type=int, default=25_400, help="port of the registry on loopback (default: 25400)")
@@ -334,7 +337,7 @@ def main() -> int:
         return 1
 
     size = (options.images, options.nodes, options.accounts)
-    if options.builds[-1].is_dir() and size in PUBLISHED_SIZES:
+    if options.builds[-1].is_dir() and not options.preset and size in PUBLISHED_SIZES:
         name = "rush-" + "-".join(map(str, size))
         results_page.write(name, results_page.describe_build(options.builds[-1] / "kedge"), markdown(results))
     return 0

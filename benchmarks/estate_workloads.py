@@ -15,6 +15,8 @@ from estate_packages import TEAMS, repository, team
 CLUSTER = "production"
 # Coprime to the strides of teams, full bases and Go programs, so that every kind of image runs.
 RUNNING_STRIDE = 3
+# An Ingress leads to one in this many running images.
+EXPOSED_STRIDE = 11
 REPLICAS = 2
 ADMITTED_IMAGES = 20
 REQUESTS_PER_S = 25
@@ -38,10 +40,15 @@ def inventory(registry: str, running: Sequence[int]) -> dict[str, Any]:
             pods.append({"uid": name, "name": name, "labels": {"pod-template-hash": "7d9f8c6b5"}, **placement})
             containers.append({"id": name, "name": "app", "pod_uid": name, **reference})
 
+    routings: dict[str, Any] = {team(number): {"unreadable_kinds": [], "routes": []} for number in range(TEAMS)}
+    for pod, container in list(zip(pods, containers))[::EXPOSED_STRIDE * REPLICAS]:
+        route = {"exposure": "exposed", "description": "Ingress", "pod_uids": [pod["uid"]], "images": [container["image_tag"]]}
+        routings[pod["namespace_uid"]]["routes"].append(route | {"class": ""})
+
     return {
         "cluster_name": CLUSTER,
         "nodes": [{"uid": "worker", "name": "worker", "arch": "amd64"}],
-        "namespaces": [{"uid": team(number), "name": team(number)} for number in range(TEAMS)],
+        "namespaces": [{"uid": name, "name": name, "routing": routing} for name, routing in routings.items()],
         "pods": pods,
         "containers": containers,
     }

@@ -3,6 +3,7 @@
 use super::bases;
 use super::cache::Cache;
 use super::dates::FirstSeen;
+use super::deadlines::Deadlines;
 use super::details::{Origin, Origins};
 use super::entry::Entry;
 use super::evidence::FixEvidence;
@@ -10,11 +11,9 @@ use super::query::{FindingQuery, Grouping};
 use super::rating::Priority;
 use super::record::State;
 use crate::checks::decisions::ActiveDecision;
-use kedge_artifact::time::DAY_MS;
 use kedge_estate::Numbers;
-use kedge_model::deadline::{Deadline, DueFacts, Schedule};
+use kedge_model::deadline::Schedule;
 use kedge_model::decision::{Action, UNASSIGNED};
-use kedge_model::exposure::Exposure;
 use kedge_model::first_seen::FindingKey;
 use std::borrow::Cow;
 use std::cmp::Reverse;
@@ -25,8 +24,6 @@ use std::sync::{Arc, OnceLock};
 /// An entry is filtered with a mask if at least one in this many of its findings is selected.
 const MASKED_SHARE: u64 = 4;
 
-const EXPOSURES: [Exposure; 3] = [Exposure::Exposed, Exposure::Unknown, Exposure::Internal];
-
 /// The findings of one entry that pass the filters, except possibly the filter by state, and that
 /// have the same state.
 pub(super) struct Candidate<'a> {
@@ -36,8 +33,7 @@ pub(super) struct Candidate<'a> {
     pub(super) state: State,
     /// The decision that caused the state.
     pub(super) decision: Option<&'a Arc<ActiveDecision>>,
-    /// That of all assets in `within`, if the due date or the rank depends on it.
-    pub(super) exposure: Exposure,
+    /// Whether all assets in `within` are exposed, and that raises the priority.
     ranks_as_exposed: bool,
     pub(super) count: u64,
     /// Whether `within` includes all assets that have the entry.
@@ -54,12 +50,8 @@ impl Candidate<'_> {
     }
 
     /// Breaks ties between the candidates of one record.
-    pub(super) fn part(&self) -> (Option<u64>, Reverse<Exposure>) {
-        (self.decision.map(|it| it.row.id), Reverse(self.exposure))
-    }
-
-    pub(super) fn due_facts(&self) -> DueFacts {
-        due_facts(self.entry, self.exposure)
+    pub(super) fn part(&self) -> (Option<u64>, Reverse<bool>) {
+        (self.decision.map(|it| it.row.id), Reverse(self.ranks_as_exposed))
     }
 
     pub(super) fn assets(&self) -> Numbers {
@@ -118,17 +110,6 @@ impl Candidate<'_> {
 /// The state of findings, and the decision that caused it.
 type Outcome<'a> = (State, Option<&'a Arc<ActiveDecision>>);
 
-fn due_facts(Entry { rating, record, .. }: &Entry, exposure: Exposure) -> DueFacts {
-    DueFacts {
-        severity: rating.ranked_severity,
-        is_exploited: rating.is_exploited,
-        is_malicious: rating.is_attacked && record.is_malicious,
-        exposure,
-        ssvc: rating.ssvc,
-        listed_at: rating.is_exploited.then(|| record.listed_at).flatten(),
-    }
-}
-
 /// Which of the assets with findings a scope has. An entry knows its count for the first two.
 #[derive(Clone, Copy)]
 enum Extent {
@@ -147,8 +128,8 @@ pub(super) struct Selector<'a> {
     /// By asset number.
     is_in_scope: Vec<bool>,
     extent: Extent,
-    /// `scope` and its mask, for each of the [`EXPOSURES`].
-    scope_by_exposure: OnceLock<[(Numbers, Vec<bool>); 3]>,
+    /// The exposed assets in `scope` and the others, each with their mask.
+    scope_by_exposure: OnceLock<[(Numbers, Vec<bool>); 2]>,
     pub(super) schedule: Schedule,
     pub(super) origins: Origins<'a>,
     /// The query's text in lowercase, and the assets in `scope` whose name contains it.
@@ -310,7 +291,7 @@ impl<'a> Selector<'a> {
         if filter.seen_after.is_some() || filter.seen_before.is_some() {
             let start = filter.seen_after.map_or(FirstSeen::EARLIEST, FirstSeen::not_before);
             let end = filter.seen_before.map_or(FirstSeen::LATEST, FirstSeen::not_before);
-            within = seen(entry, within, start..end);
+            within = self.seen(entry, within, &[start..end, start..end, start..end]);
         }
         if let Some(assignee) = &filter.assignee {
             within = Cow::Owned(self.assigned(entry, own(&within)?, assignee));
@@ -339,19 +320,11 @@ impl<'a> Selector<'a> {
     }
 
     /// Only open findings are due.
-    pub(super) fn deadline(&self, candidate: &Candidate<'_>) -> Option<Deadline> {
-        self.schedule.deadline(&candidate.due_facts()).filter(|_| candidate.state == State::Open)
-    }
-
-    /// Returns the first-seen time before which a finding is overdue.
-    pub(super) fn overdue_before(&self, deadline: Option<Deadline>) -> FirstSeen {
-        let Some(Deadline { days, latest_start }) = deadline else { return FirstSeen::EARLIEST };
-
-        let limit = self.cache.now.plus_ms(-i64::from(days) * DAY_MS);
-        match latest_start {
-            Some(start) if start < limit => FirstSeen::LATEST,
-            Some(_) | None => FirstSeen::not_before(limit),
+    pub(super) fn deadlines(&self, entry: &Entry, state: State) -> Deadlines {
+        if state != State::Open {
+            return Deadlines::NONE;
         }
+        Deadlines::new(entry, &self.schedule, self.cache.now)
     }
 
     /// Exposure ranks known attacks, and the findings of the vulnerabilities that a query names.
@@ -359,7 +332,7 @@ impl<'a> Selector<'a> {
         entry.rating.is_attacked || !self.query.findings.vulnerabilities.is_empty()
     }
 
-    /// Adds the findings with one state. They are split by exposure only if that matters.
+    /// Adds the findings with one state. The exposed ones are separate if they rank higher.
     fn add<'s>(
         &'s self,
         candidates: &mut Vec<Candidate<'s>>,
@@ -369,27 +342,22 @@ impl<'a> Selector<'a> {
     ) {
         let Cache { table, exposures, .. } = self.cache;
         let is_scope = std::ptr::eq(&*within, &self.padded_scope);
-        let matters = self.schedule == Schedule::Bod2604 || self.ranks_by_exposure(entry);
-        if !matters || exposures.is_empty() {
+        if !self.ranks_by_exposure(entry) || exposures.exposed.is_empty() {
             let mask = is_scope.then_some(&*self.is_in_scope);
-            return candidates.extend(self.candidate(
-                entry,
-                (within, mask),
-                outcome,
-                Exposure::Unknown,
-            ));
+            return candidates.extend(self.candidate(entry, (within, mask), outcome, false));
         }
 
         let parts = self.scope_by_exposure.get_or_init(|| {
-            let parts = EXPOSURES.map(|exposure| exposures.select(&self.scope, exposure));
+            let parts = [&self.scope & &exposures.exposed, &self.scope - &exposures.exposed];
             parts.map(|assets| (table.padded(&assets), table.mask(&assets)))
         });
-        for (exposure, (assets, mask)) in EXPOSURES.into_iter().zip(parts) {
-            let part = match is_scope {
-                true => (Cow::Borrowed(assets), Some(&**mask)),
-                false => (Cow::Owned(assets & &*within), None),
+        for (is_exposed, (assets, mask)) in [true, false].into_iter().zip(parts) {
+            let part = if is_scope {
+                (Cow::Borrowed(assets), Some(&**mask))
+            } else {
+                (Cow::Owned(assets & &*within), None)
             };
-            candidates.extend(self.candidate(entry, part, outcome, exposure));
+            candidates.extend(self.candidate(entry, part, outcome, is_exposed));
         }
     }
 
@@ -399,15 +367,14 @@ impl<'a> Selector<'a> {
         entry: &'s Entry,
         (mut within, mask): (Cow<'s, Numbers>, Option<&'s [bool]>),
         (state, decision): Outcome<'s>,
-        exposure: Exposure,
+        ranks_as_exposed: bool,
     ) -> Option<Candidate<'s>> {
         let filter = &self.query.findings;
         if let Some(overdue) = filter.overdue {
-            let deadline = self.schedule.deadline(&due_facts(entry, exposure));
-            let limit = self.overdue_before(deadline.filter(|_| state == State::Open));
-            let period =
-                if overdue { FirstSeen::EARLIEST..limit } else { limit..FirstSeen::LATEST };
-            within = seen(entry, within, period);
+            let periods = self.deadlines(entry, state).overdue_before.map(|limit| {
+                if overdue { FirstSeen::EARLIEST..limit } else { limit..FirstSeen::LATEST }
+            });
+            within = self.seen(entry, within, &periods);
         }
         if filter.decision.is_some_and(|id| !self.is_covered(entry, &mut within, id)) {
             return None;
@@ -428,8 +395,7 @@ impl<'a> Selector<'a> {
             within,
             state,
             decision,
-            exposure,
-            ranks_as_exposed: exposure == Exposure::Exposed && self.ranks_by_exposure(entry),
+            ranks_as_exposed,
             count,
             is_whole: count == total,
             mask: mask.filter(|_| is_unfiltered && count * MASKED_SHARE >= total),
@@ -443,25 +409,34 @@ impl<'a> Selector<'a> {
             Cow::Owned(self.cache.overlay.covered_by(&self.cache.table, id, entry) & &**within);
         !within.is_empty()
     }
-}
 
-/// Narrows `within` to the assets in which the entry was first seen during a period.
-fn seen<'a>(entry: &Entry, within: Cow<'a, Numbers>, period: Range<FirstSeen>) -> Cow<'a, Numbers> {
-    let (earliest, latest) = entry.dates.bounds();
-    if period.contains(&earliest) && period.contains(&latest) {
-        return within;
-    }
-    if latest < period.start || period.end <= earliest {
-        return Cow::Owned(Numbers::new());
-    }
+    /// Narrows `within` to the assets in which the entry was first seen during the period for their
+    /// exposure.
+    fn seen<'s>(
+        &self,
+        entry: &Entry,
+        within: Cow<'s, Numbers>,
+        periods: &[Range<FirstSeen>; 3],
+    ) -> Cow<'s, Numbers> {
+        let (earliest, latest) = entry.dates.bounds();
+        if periods.iter().all(|period| period.contains(&earliest) && period.contains(&latest)) {
+            return within;
+        }
+        if periods.iter().all(|period| latest < period.start || period.end <= earliest) {
+            return Cow::Owned(Numbers::new());
+        }
 
-    let all = entry.dates.all();
-    let count = all.iter().filter(|(_, first_seen)| period.contains(first_seen)).count();
-    if count == all.len() {
-        return within;
-    }
+        let is_during = |(asset, first_seen): &&(u32, FirstSeen)| {
+            periods[self.cache.exposures.of(*asset) as usize].contains(first_seen)
+        };
+        let all = entry.dates.all();
+        let count = all.iter().filter(is_during).count();
+        if count == all.len() {
+            return within;
+        }
 
-    let during = all.iter().filter(|(_, first_seen)| period.contains(first_seen)).take(count);
-    let assets = Numbers::from_sorted_iter(during.map(|(asset, _)| *asset));
-    Cow::Owned(assets.expect("the dates are sorted by asset") & &*within)
+        let during = all.iter().filter(is_during).take(count);
+        let assets = Numbers::from_sorted_iter(during.map(|(asset, _)| *asset));
+        Cow::Owned(assets.expect("the dates are sorted by asset") & &*within)
+    }
 }

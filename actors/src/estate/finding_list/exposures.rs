@@ -20,6 +20,8 @@ pub(super) struct Exposures {
     revision: Option<u64>,
     pub(super) exposed: Numbers,
     internal: Numbers,
+    /// By asset number.
+    all: Vec<Exposure>,
 }
 
 impl Exposures {
@@ -52,8 +54,11 @@ impl Exposures {
 
         self.exposed -= &outdated;
         self.internal -= &outdated;
+        self.all.resize(table.number_limit(), Exposure::Unknown);
         for number in outdated & &table.sets.all {
-            match self.assessment(table.asset(number)).exposure {
+            let exposure = self.assessment(table.asset(number)).exposure;
+            self.all[number as usize] = exposure;
+            match exposure {
                 Exposure::Exposed => self.exposed.insert(number),
                 Exposure::Internal => self.internal.insert(number),
                 Exposure::Unknown => false,
@@ -67,9 +72,9 @@ impl Exposures {
         self.marks.get(&asset.digest).cloned().unwrap_or_else(by_rule)
     }
 
-    /// Returns true if the exposure of all assets is unknown.
-    pub(super) fn is_empty(&self) -> bool {
-        self.exposed.is_empty() && self.internal.is_empty()
+    #[inline]
+    pub(super) fn of(&self, asset: u32) -> Exposure {
+        self.all.get(asset as usize).copied().unwrap_or_default()
     }
 
     pub(super) fn select(&self, assets: &Numbers, exposure: Exposure) -> Numbers {

@@ -8,11 +8,13 @@ mod scan;
 use super::candidates::{Candidate, Selector};
 use super::counts::Tally;
 use super::dates::FirstSeen;
+use super::deadlines::{Deadlines, EXPOSURES, due_facts};
 use super::query::{Grouping, Rank};
 use super::rating::Priority;
 use kedge_artifact::time::Timestamp;
 use kedge_estate::Numbers;
-use kedge_model::deadline::{Deadline, DueFacts};
+use kedge_model::deadline::DueFacts;
+use kedge_model::exposure::Exposure;
 use scan::{Scan, Shares};
 use std::cmp::Reverse;
 
@@ -35,26 +37,24 @@ pub struct RowDates {
 pub(super) struct Share {
     count: u32,
     overdue_count: u32,
-    earliest: FirstSeen,
+    /// For each of the [`EXPOSURES`].
+    earliest: [FirstSeen; 3],
     is_running: bool,
 }
 
 impl Share {
     pub(super) const EMPTY: Self =
-        Self { count: 0, overdue_count: 0, earliest: FirstSeen::LATEST, is_running: false };
+        Self { count: 0, overdue_count: 0, earliest: [FirstSeen::LATEST; 3], is_running: false };
 
-    /// `overdue_before` is the result of [`Selector::overdue_before`].
     #[inline]
-    pub(super) fn add(
-        &mut self,
-        first_seen: FirstSeen,
-        overdue_before: FirstSeen,
-        is_running: bool,
-    ) {
+    pub(super) fn add(&mut self, exposure: Exposure, first_seen: FirstSeen, deadlines: &Deadlines) {
         self.count += 1;
-        self.overdue_count += u32::from(first_seen < overdue_before);
-        self.earliest = self.earliest.min(first_seen);
-        self.is_running |= is_running;
+        self.overdue_count += u32::from(deadlines.is_overdue(exposure, first_seen));
+
+        let earliest = &mut self.earliest[exposure as usize];
+        if first_seen < *earliest {
+            *earliest = first_seen;
+        }
     }
 }
 
@@ -104,18 +104,20 @@ fn earlier<T: Ord>(a: Option<T>, b: Option<T>) -> Option<T> {
 }
 
 impl RowDates {
-    /// `deadline` is the result of [`Selector::deadline`].
-    pub(super) fn add(
-        &mut self,
-        candidate: &Candidate<'_>,
-        share: Share,
-        deadline: Option<Deadline>,
-    ) {
-        self.first_seen = earlier(self.first_seen, Some(share.earliest));
+    pub(super) fn add(&mut self, candidate: &Candidate<'_>, share: Share, deadlines: &Deadlines) {
         self.overdue_count += u64::from(share.overdue_count);
 
-        if let Some(deadline) = deadline {
-            self.offer(deadline.due_at(share.earliest.at().into()), || candidate.due_facts());
+        let mut first_due = None;
+        for (exposure, first_seen) in EXPOSURES.into_iter().zip(share.earliest) {
+            if first_seen != FirstSeen::LATEST {
+                self.first_seen = earlier(self.first_seen, Some(first_seen));
+                let due_at = deadlines.due_at(exposure, first_seen);
+                first_due = earlier(first_due, due_at.map(|time| (time, Reverse(exposure))));
+            }
+        }
+
+        if let Some((due_at, Reverse(exposure))) = first_due {
+            self.offer(due_at, || due_facts(candidate.entry, exposure));
         }
     }
 
@@ -143,7 +145,7 @@ impl RowDates {
 }
 
 impl<'a> Group<'a> {
-    fn add(&mut self, candidate: &'a Candidate<'a>, share: Share, deadline: Option<Deadline>) {
+    fn add(&mut self, candidate: &'a Candidate<'a>, share: Share, deadlines: &Deadlines) {
         let entry = candidate.entry;
         let rating = &entry.rating;
         self.tally.add(rating, candidate.state, share.count.into(), candidate.is_selected);
@@ -153,7 +155,7 @@ impl<'a> Group<'a> {
 
         self.vulnerabilities.insert(entry.vulnerability);
         self.packages.insert(entry.package);
-        self.dates.add(candidate, share, deadline);
+        self.dates.add(candidate, share, deadlines);
 
         self.offer(candidate.priority(share.is_running), candidate);
         self.rank.add(candidate, share.is_running, share.count.into());
@@ -196,17 +198,31 @@ impl<'a> Grouper<'a> {
         Self { selector, is_running: selector.cache.table.mask(running) }
     }
 
+    /// Returns the earliest due date of the candidate's findings.
+    pub(super) fn due_at(&self, candidate: &Candidate<'_>) -> Option<Timestamp> {
+        let exposures = &self.selector.cache.exposures;
+        let mut share = Share::EMPTY;
+        candidate.for_each_finding(|asset, first_seen| {
+            share.add(exposures.of(asset), first_seen, &Deadlines::NONE);
+        });
+
+        let mut dates = RowDates::default();
+        dates.add(candidate, share, &self.selector.deadlines(candidate.entry, candidate.state));
+        dates.due_at
+    }
+
     /// Adds all findings of a candidate to a group.
     pub(super) fn add<'c>(&self, group: &mut Group<'c>, candidate: &'c Candidate<'c>) {
         let entry = candidate.entry;
-        let deadline = self.selector.deadline(candidate);
-        let overdue_before = self.selector.overdue_before(deadline);
+        let deadlines = self.selector.deadlines(entry, candidate.state);
+        let exposures = &self.selector.cache.exposures;
 
         let mut share = Share::EMPTY;
         candidate.for_each_finding(|asset, first_seen| {
-            share.add(first_seen, overdue_before, self.is_running[asset as usize]);
+            share.add(exposures.of(asset), first_seen, &deadlines);
+            share.is_running |= self.is_running[asset as usize];
         });
-        group.add(candidate, share, deadline);
+        group.add(candidate, share, &deadlines);
 
         if candidate.is_selected {
             group.assets |= &*candidate.assets_without_copy();
@@ -226,15 +242,13 @@ impl<'a> Grouper<'a> {
         let members = sets.iter().fold(Numbers::new(), |all, set| all | set);
         let is_sparse = members.len() * SPARSE_SHARE < self.selector.scope.len();
 
-        let deadline = |candidate: &Candidate<'_>| {
-            let deadline = self.selector.deadline(candidate);
-            (self.selector.overdue_before(deadline), deadline)
-        };
+        let deadlines =
+            |candidate: &Candidate<'_>| self.selector.deadlines(candidate.entry, candidate.state);
         let scan = Scan {
             candidates,
-            deadlines: candidates.iter().map(deadline).collect(),
+            deadlines: candidates.iter().map(deadlines).collect(),
             few_members: is_sparse.then_some(members),
-            empty: Shares::new(sets, &self.is_running),
+            empty: Shares::new(sets, &self.is_running, &self.selector.cache.exposures),
         };
 
         let mut groups: Vec<Group<'c>> = sets.iter().map(|_| Group::default()).collect();

@@ -33,6 +33,7 @@ mod counts;
 mod coverage;
 mod covered;
 mod dates;
+mod deadlines;
 mod details;
 mod entry;
 mod evidence;

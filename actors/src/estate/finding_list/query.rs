@@ -16,7 +16,7 @@ use super::row::{FindingRow, RowBuilder};
 use kedge_artifact::advisory::SeverityRank;
 use kedge_artifact::time::Timestamp;
 use kedge_estate::Numbers;
-use kedge_model::deadline::{Deadline, Preset};
+use kedge_model::deadline::Preset;
 use std::cmp::{Ordering, Reverse};
 use std::collections::{BTreeMap, HashSet};
 
@@ -203,16 +203,16 @@ impl<'a> Pager<'a> {
         candidate: &Candidate<'_>,
         mut visit: impl FnMut(u32, Option<Timestamp>),
     ) {
-        if !self.is_by_date() {
-            return;
+        let selector = self.rows.selector;
+        if self.query.order == RowOrder::FirstSeen {
+            candidate
+                .for_each_finding(|asset, first_seen| visit(asset, Some(first_seen.at().into())));
+        } else if self.query.order == RowOrder::Due {
+            let deadlines = selector.deadlines(candidate.entry, candidate.state);
+            candidate.for_each_finding(|asset, first_seen| {
+                visit(asset, deadlines.due_at(selector.cache.exposures.of(asset), first_seen));
+            });
         }
-        let deadline = match self.query.order == RowOrder::Due {
-            true => self.rows.selector.deadline(candidate),
-            false => Some(Deadline { days: 0, latest_start: None }),
-        };
-        candidate.for_each_finding(|asset, first_seen| {
-            visit(asset, deadline.map(|deadline| deadline.due_at(first_seen.at().into())));
-        });
     }
 
     /// Returns the groups on the requested page, in order. Sorts only as many as necessary.
@@ -239,7 +239,11 @@ impl<'a> Pager<'a> {
             let is_running = may_rank_higher && candidate.is_in_any(&self.rows.running);
 
             rank.add(candidate, is_running, candidate.count);
-            self.visit_dates(candidate, |_, date| rank.add_date(date));
+            if self.query.order == RowOrder::Due {
+                rank.add_date(self.grouper.due_at(candidate));
+            } else {
+                self.visit_dates(candidate, |_, date| rank.add_date(date));
+            }
         }
         let groups: Vec<(Rank, &Entry)> = ranks.into_iter().flatten().collect();
         let row_count = groups.len() as u64;

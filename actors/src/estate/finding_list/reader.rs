@@ -291,12 +291,13 @@ impl<'a> AssetReader<'a> {
 
         for candidate in selector.candidates().iter().filter(|it| it.is_selected) {
             let Candidate { entry, state, .. } = candidate;
-            let overdue_before = selector.overdue_before(selector.deadline(candidate));
+            let deadlines = selector.deadlines(entry, *state);
             candidate.for_each_finding(|number, first_seen| {
                 let risk = &mut risks[positions[number as usize]];
                 risk.tally.add(&entry.rating, *state, 1, true);
                 if is_detailed {
-                    risk.overdue_count += u64::from(first_seen < overdue_before);
+                    let exposure = cache.exposures.of(number);
+                    risk.overdue_count += u64::from(deadlines.is_overdue(exposure, first_seen));
                     risk.offer(&entry.record);
                 }
             });

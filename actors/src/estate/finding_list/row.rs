@@ -3,6 +3,7 @@
 use super::asset::Asset;
 use super::candidates::{Candidate, Selector};
 use super::counts::Tally;
+use super::deadlines::due_facts;
 use super::details::Origin;
 use super::group::{Group, RowDates, Share};
 use super::open_name::under_open_name;
@@ -86,10 +87,10 @@ impl<'a> RowBuilder<'a> {
         let (mut tally, mut dates) = (Tally::default(), RowDates::default());
         tally.add(&entry.rating, candidate.state, 1, true);
         for (_, first_seen) in entry.dates.of(&Numbers::from([number])) {
-            let deadline = self.selector.deadline(candidate);
+            let deadlines = self.selector.deadlines(entry, candidate.state);
             let mut share = Share::EMPTY;
-            share.add(first_seen, self.selector.overdue_before(deadline), false);
-            dates.add(candidate, share, deadline);
+            share.add(cache.exposures.of(number), first_seen, &deadlines);
+            dates.add(candidate, share, &deadlines);
         }
 
         let follow_ups = cache.overlay.follow_ups(&cache.table, entry, &Numbers::from([number]));
@@ -118,7 +119,7 @@ impl<'a> RowBuilder<'a> {
             fixed_in: record.fixed_in.clone(),
             upgrade_to: String::new(),
             dates,
-            due_reason: self.due_reason(candidate, &dates),
+            due_reason: self.due_reason(candidate, number, &dates),
             tally,
             vulnerability_count: 1,
             package_count: 1,
@@ -134,8 +135,9 @@ impl<'a> RowBuilder<'a> {
     }
 
     /// Without a due date, explains why the row's first finding has none.
-    fn due_reason(&self, first: &Candidate<'_>, dates: &RowDates) -> String {
-        let facts = dates.due_facts.or((first.state == State::Open).then(|| first.due_facts()));
+    fn due_reason(&self, first: &Candidate<'_>, asset: u32, dates: &RowDates) -> String {
+        let first_facts = || due_facts(first.entry, self.selector.cache.exposures.of(asset));
+        let facts = dates.due_facts.or((first.state == State::Open).then(first_facts));
         facts.map(|facts| self.selector.schedule.explain(&facts, dates.due_at)).unwrap_or_default()
     }
 
@@ -146,12 +148,13 @@ impl<'a> RowBuilder<'a> {
         let key = |number: &u32| {
             (!exposed.contains(*number), !self.running.contains(*number), self.name(*number))
         };
-        let first = self.finding(candidate, assets.iter().min_by_key(key)?, 0);
+        let number = assets.iter().min_by_key(key)?;
+        let first = self.finding(candidate, number, 0);
         let is_upgrade = self.selector.query.grouping == Grouping::Upgrade;
         Some(FindingRow {
             fixed_in: if is_upgrade { group.fixed_in } else { &first.record.fixed_in }.to_owned(),
             dates: group.dates,
-            due_reason: self.due_reason(candidate, &group.dates),
+            due_reason: self.due_reason(candidate, number, &group.dates),
             tally: group.tally,
             vulnerability_count: group.vulnerabilities.count(),
             package_count: group.packages.count(),

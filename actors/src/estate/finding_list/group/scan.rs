@@ -3,8 +3,10 @@
 use super::{Group, Share};
 use crate::estate::finding_list::candidates::Candidate;
 use crate::estate::finding_list::dates::FirstSeen;
+use crate::estate::finding_list::deadlines::Deadlines;
+use crate::estate::finding_list::exposures::Exposures;
 use kedge_estate::Numbers;
-use kedge_model::deadline::Deadline;
+use kedge_model::exposure::Exposure;
 use std::panic::resume_unwind;
 use std::thread::{Builder, ScopedJoinHandle};
 
@@ -15,8 +17,8 @@ const SCAN_PARTS: usize = 4;
 /// One pass over the findings of all candidates, in parts that can run at the same time.
 pub(super) struct Scan<'c> {
     pub(super) candidates: &'c [Candidate<'c>],
-    /// For each candidate, the time before which a finding is overdue, and its deadline.
-    pub(super) deadlines: Vec<(FirstSeen, Option<Deadline>)>,
+    /// For each candidate.
+    pub(super) deadlines: Vec<Deadlines>,
     /// The assets of all groups, if they are so few that their findings are looked up.
     pub(super) few_members: Option<Numbers>,
     pub(super) empty: Shares,
@@ -46,11 +48,11 @@ impl<'c> Scan<'c> {
         let mut few = Vec::new();
 
         let all = self.candidates.iter().zip(&self.deadlines);
-        for (candidate, &(overdue_before, deadline)) in all.skip(index).step_by(SCAN_PARTS) {
+        for (candidate, deadlines) in all.skip(index).step_by(SCAN_PARTS) {
             let mut take = |shares: &mut Shares, group: usize| {
                 let share = shares.take(group);
                 if let Some(group) = groups.get_mut(group).filter(|_| share.count > 0) {
-                    group.add(candidate, share, deadline);
+                    group.add(candidate, share, deadlines);
                 }
             };
 
@@ -60,12 +62,12 @@ impl<'c> Scan<'c> {
             } else if candidate.count < group_count as u64 {
                 candidate.for_each_finding(collect);
             } else {
-                shares.add_all(candidate, overdue_before);
+                shares.add_all(candidate, deadlines);
                 (0..=group_count).for_each(|group| take(&mut shares, group));
             }
 
             for (asset, first_seen) in &few {
-                shares.add(*asset, *first_seen, overdue_before, candidate.is_selected);
+                shares.add(*asset, *first_seen, deadlines, candidate.is_selected);
             }
             for (asset, _) in few.drain(..) {
                 let group = shares.group_of(asset);
@@ -82,18 +84,20 @@ impl<'c> Scan<'c> {
 pub(super) struct Shares {
     /// Two for each group: for the assets that do not run, and for those that do.
     all: Vec<Share>,
-    /// By asset number: its position in `all`, and whether any candidate has a selected finding in it.
-    positions: Vec<u32>,
+    /// By asset number: its position in `all`, with its exposure.
+    positions: Vec<(u32, Exposure)>,
+    /// By asset number: whether any candidate has a selected finding in it.
     pub(super) has_finding: Vec<bool>,
 }
 
 impl Shares {
-    pub(super) fn new(sets: &[Numbers], is_running: &[bool]) -> Self {
+    pub(super) fn new(sets: &[Numbers], is_running: &[bool], exposures: &Exposures) -> Self {
         let other = u32::try_from(2 * sets.len()).expect("there are fewer groups than assets");
-        let mut positions = vec![other; is_running.len()];
+        let mut positions = vec![(other, Exposure::Unknown); is_running.len()];
         for (group, set) in (0..).zip(sets) {
-            for number in set.iter().map(|number| number as usize) {
-                positions[number] = 2 * group + u32::from(is_running[number]);
+            for number in set {
+                let position = 2 * group + u32::from(is_running[number as usize]);
+                positions[number as usize] = (position, exposures.of(number));
             }
         }
 
@@ -106,29 +110,26 @@ impl Shares {
     }
 
     fn group_of(&self, asset: u32) -> usize {
-        self.positions[asset as usize] as usize / 2
+        self.positions[asset as usize].0 as usize / 2
     }
 
-    fn add(
-        &mut self,
-        asset: u32,
-        first_seen: FirstSeen,
-        overdue_before: FirstSeen,
-        is_selected: bool,
-    ) {
+    fn add(&mut self, asset: u32, first_seen: FirstSeen, deadlines: &Deadlines, is_selected: bool) {
         self.has_finding[asset as usize] |= is_selected;
-        self.all[self.positions[asset as usize] as usize].add(first_seen, overdue_before, false);
+
+        let (position, exposure) = self.positions[asset as usize];
+        self.all[position as usize].add(exposure, first_seen, deadlines);
     }
 
     /// Like [`Self::add`] for each finding. This loop takes most of the time of a list by team.
-    fn add_all(&mut self, candidate: &Candidate<'_>, overdue_before: FirstSeen) {
+    fn add_all(&mut self, candidate: &Candidate<'_>, deadlines: &Deadlines) {
         let all = self.all.as_mut_slice();
         let positions = self.positions.as_slice();
         let has_finding = &mut self.has_finding[..positions.len()];
         let is_selected = candidate.is_selected;
 
         candidate.for_each_finding(move |asset, first_seen| {
-            all[positions[asset as usize] as usize].add(first_seen, overdue_before, false);
+            let (position, exposure) = positions[asset as usize];
+            all[position as usize].add(exposure, first_seen, deadlines);
             if is_selected {
                 has_finding[asset as usize] = true;
             }
@@ -143,7 +144,9 @@ impl Shares {
         Share {
             count: idle.count + running.count,
             overdue_count: idle.overdue_count + running.overdue_count,
-            earliest: idle.earliest.min(running.earliest),
+            earliest: std::array::from_fn(|index| {
+                idle.earliest[index].min(running.earliest[index])
+            }),
             is_running: running.count > 0,
         }
     }
