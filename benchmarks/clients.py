@@ -5,7 +5,8 @@ and what the Jenkins plugin asks.
 usage: clients.py KEDGE ANCHORE_CLI   the programs
 env:   PORT=21400                     first of ten ports on loopback
 needs: python3, unshare (util-linux); in a network of its own, see contract_world.py
-makes: Markdown on standard output, and "Published clients" in results/contract.md; exit status 1 if a command failed
+makes: Markdown on standard output, and "Published clients" in results/contract.md; a line for each command on
+       standard error; exit status 1 if a command failed
 """
 
 import json
@@ -25,12 +26,13 @@ class Client:
 
     def __init__(self, program, world, folder):
         self.program, self.folder, self.bad = program, folder, 0
+        self.count, self.expected_failures = 0, 0
         self.environment = os.environ | {
             "ANCHORE_CLI_URL": f"http://127.0.0.1:{world.node.port}/v1",
             "ANCHORE_CLI_USER": "admin",
             "ANCHORE_CLI_PASS": PASSWORD,
         }
-        print("| Command | Exit code | Output |\n| --- | --- | --- |")
+        print("| Test | Result |\n| --- | --- |")
 
     def run(self, command, expect="", code=0, answer=""):
         """The output must have the text `expect`."""
@@ -42,8 +44,9 @@ class Client:
         told = next((line for line in lines if expect and expect in line), lines[0] if lines else "")
         is_good = ran.returncode == code and expect in ran.stdout
         self.bad += not is_good
-        shown = told[:90].replace("|", "\\|")
-        print(f"| `{command[:90]}` | {ran.returncode} | {'' if is_good else '**WRONG** '}{shown} |", flush=True)
+        self.count += 1
+        self.expected_failures += code != 0
+        print(f"{'ok' if is_good else 'WRONG'}: {command}: exit code {ran.returncode}: {told[:90]}", file=sys.stderr)
         if not is_good:
             print(ran.stdout[-2000:], ran.stderr[-2000:], file=sys.stderr)
         return ran.stdout
@@ -181,7 +184,7 @@ def jenkins(world):
     digest = world.post("/v2/images?auto_subscribe=false&force=false", source)["image_digest"]
     while (image := ask(digest))["analysis_status"] != "analyzed":
         time.sleep(0.2)
-    tag = [image["image_detail"][0][member] for member in ("registry", "repo", "tag")]
+    [image["image_detail"][0][member] for member in ("registry", "repo", "tag")]
     bases = [base["image_digest"] for base in ask(f"{digest}/ancestors") if base["chosen_base_image"]]
     base = f"&base_digest={bases[0]}" if bases else ""
     checked = ask(f"{digest}/check?tag={world.tag}&detail=true{base}")
@@ -190,8 +193,8 @@ def jenkins(world):
     found = ask(f"{world.image}/vuln/all")["vulnerabilities"]
     for row in found:
         [row[member] for member in ("vuln", "severity", "package", "fix", "url", "inherited_from_base")]
-    told = f"{'/'.join(tag[:2])}:{tag[2]}: {verdict['final_action']}, {len(rows)} findings; {len(found)} vulnerabilities"
-    print(f"| Requests of the Jenkins plugin | 0 | {told} |", flush=True)
+    told = f"verdict `{verdict['final_action']}`, {len(rows)} findings, {len(found)} vulnerabilities"
+    print(f"| Requests of the Jenkins plugin | succeeded: {told} |", flush=True)
 
 
 def main(program, anchore_cli):
@@ -210,6 +213,8 @@ def main(program, anchore_cli):
             client.run("image del --all", "registry.example.com", answer="y\n")
         finally:
             world.stop()
+        print(f"| Commands with the expected exit code and output | {client.count - client.bad} of {client.count} |")
+        print(f"| Commands that are expected to fail | {client.expected_failures} |")
         output.is_valid = not client.bad
     sys.exit(1 if client.bad else 0)
 
