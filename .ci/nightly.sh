@@ -50,7 +50,7 @@ for_each_part() { # FUNCTION
   local podman='podman runc /usr/lib/podman/netavark /usr/lib/podman/aardvark-dns iptables ip'
   local pods="namespaces $kubernetes $podman kube-controller-manager traefik socat tini moto_server $registry"
   local packaging='python3 objcopy openssl x86_64-unknown-linux-musl musl-gcc busybox tini'
-  local arm64='aarch64-unknown-linux-musl aarch64-linux-gnu-gcc aarch64-linux-musl-gcc qemu-aarch64-static'
+  local arm64_build='aarch64-unknown-linux-musl aarch64-linux-gnu-gcc aarch64-linux-musl-gcc'
 
   # The builds of check.sh.
   $part dependencies '' cargo-deny check_dependencies
@@ -111,9 +111,10 @@ for_each_part() { # FUNCTION
 
   # Separate builds.
   $part fuzz '' 'cargo-fuzz c++' fuzz/run.sh "${FUZZ_S:-60}"
-  $part clients '' "$mingw python3" build_clients
+  $part clients '' "$mingw $arm64_build python3" build_clients
   $part windows clients "wine $mingw $registry python3" debug test_windows_client
-  $part arm64 packages "namespaces $podman $arm64 $registry busybox dnsmasq pgrep openssl python3" test_arm64_client
+  $part arm64 'packages clients' "namespaces $podman qemu-aarch64-static $registry busybox dnsmasq pgrep openssl python3" test_arm64_client
+  $part publish 'packages clients' "$registry htpasswd helm cosign openssl python3 unzip" .ci/packages/publish.sh "$dir"
   $part reproducible packages "$packaging" rebuild_packages
 }
 
@@ -190,7 +191,7 @@ rebuild_packages() { PACKAGES=$dir/packages PACKAGE_FLAGS=$(<"$dir/package-flags
 
 build_clients() {
   rm -rf "$dir/clients"
-  node/package/clients.py --out "$dir/clients" windows-x86_64 ${SDKROOT:+macos-aarch64}
+  node/package/clients.py --out "$dir/clients" linux-aarch64 windows-x86_64 ${SDKROOT:+macos-aarch64}
 }
 
 test_windows_client() {
@@ -199,8 +200,7 @@ test_windows_client() {
 }
 
 test_arm64_client() {
-  node/package/clients.py --out "$scratch" linux-aarch64
-  python3 -m zipfile --extract "$scratch"/kedgectl-*-linux-aarch64.zip "$scratch/arm64"
+  python3 -m zipfile --extract "$dir"/clients/kedgectl-*-linux-aarch64.zip "$scratch/arm64"
   chmod +x "$scratch/arm64/kedgectl"
   KEDGECTL_ARM64=$scratch/arm64/kedgectl dist .ci/packages/runners.sh "$dir/packages"
 }

@@ -167,6 +167,7 @@ cp cli/pipelines/publish-github.yml "$work/repository/.github/workflows"
   sed -i 's/severity-cutoff:/cutoff:/' .github/workflows/scan.yml
   refuses 'input "cutoff" is not defined' actionlint
 )
+actionlint .github/workflows/*.yml
 for file in github-actions:action.yml github-workflows:publish-github.yml gitlab-ci:{,publish-}gitlab.yml azure-pipelines:azure.yml; do
   check-jsonschema --regex-variant nonunicode --builtin-schema "vendor.${file%:*}" \
     "cli/pipelines/${file#*:}" >"$work/schema.log"

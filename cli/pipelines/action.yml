@@ -31,7 +31,7 @@ inputs:
     description: Your published copy of the feeds, as PLACE#KEY. If it is unavailable, the scan uses the public sources
   enable-feeds: {description: "Feeds to enable whose license you accept, such as wolfi,chainguard"}
   url:
-    description: URL of the kedge node that serves kedgectl. Required unless kedgectl is installed or archive is set
+    description: "URL of a kedge node that serves kedgectl (default: the signed release of the action's repository)"
   archive:
     description: URL of your kedge release archive (.tar.gz), if you have no node
   sha256: {description: "SHA-256 of the node's kedgectl or of the archive, to verify the download"}
@@ -60,6 +60,7 @@ runs:
       env:
         KEDGE_DB_DIR: ${{ runner.temp }}/kedge/db
         KEDGE_LAYER_CACHE: ${{ runner.temp }}/kedge/layers
+        ACTION_REPOSITORY: ${{ github.action_repository }}
         INPUT_BASELINE: ${{ inputs.baseline }}
         INPUT_FETCH_POMS: ${{ inputs.fetch-poms }}
         INPUT_RUN_BUILD_TOOLS: ${{ inputs.run-build-tools }}

@@ -35,7 +35,33 @@ if [ -z "$target" ]; then
   target=dir:.
 fi
 
-if ! command -v kedgectl >/dev/null && [ -n "${INPUT_URL:-}" ] && [ -z "${INPUT_ARCHIVE:-}" ]; then
+# Installs the release of the action's own version. The key is from the action's commit, and not from the download.
+install_own_release() {
+  local version address client
+  version=$(sed -n 's/^version: //p' "$here/../../node/package/chart/Chart.yaml")
+  address=${GITHUB_SERVER_URL:?}/$ACTION_REPOSITORY/releases/download/v$version
+  client=kedgectl-$version-linux-$(uname -m).zip
+  [ "$(uname -s)" = Linux ] || fail "the action installs kedgectl only on Linux; install it in an earlier step"
+
+  for file in SHA256SUMS SHA256SUMS.sig "$client"; do
+    curl --fail --silent --show-error --location --retry 3 "$address/$file" --output "$folder/$file" ||
+      fail "cannot download $address/$file; use the tag of a public release, or set url or archive"
+  done
+
+  openssl pkeyutl -verify -pubin -inkey "$here/release.pub" -rawin -in "$folder/SHA256SUMS" -sigfile "$folder/SHA256SUMS.sig" >/dev/null ||
+    fail "$address/SHA256SUMS is not signed with the key in release.pub; report this to $ACTION_REPOSITORY"
+  (cd "$folder" && grep -Fx -- "$(sha256sum "$client")" SHA256SUMS >/dev/null) ||
+    fail "$address/$client does not match its signed checksum; report this to $ACTION_REPOSITORY"
+
+  unzip -qo "$folder/$client" kedgectl -d "$folder"
+  chmod +x "$folder/kedgectl"
+  PATH=$folder:$PATH
+}
+
+here=$(dirname -- "${BASH_SOURCE[0]}")
+if ! command -v kedgectl >/dev/null && [[ -z ${INPUT_URL:-}${INPUT_ARCHIVE:-} && -n ${ACTION_REPOSITORY:-} && -e $here/release.pub ]]; then
+  install_own_release
+elif ! command -v kedgectl >/dev/null && [ -n "${INPUT_URL:-}" ] && [ -z "${INPUT_ARCHIVE:-}" ]; then
   case $(uname -m) in aarch64 | arm64) architecture=arm64 ;; *) architecture=amd64 ;; esac
   curl --fail --silent --show-error --output "$folder/kedge.tar.gz" \
     "${INPUT_URL%/}/v2/system/anchorectl?operating_system=linux&architecture=$architecture"
