@@ -23,7 +23,8 @@ Get started with a kedge server (a node):
   kedgectl image add registry.example.com/app:1 --wait
   kedgectl image vuln registry.example.com/app:1
 
-Topics: kedgectl help exit-codes | environment | formats | targets";
+All commands: kedgectl help commands
+Topics:       kedgectl help exit-codes | environment | formats | targets";
 
 /// Scan container images for vulnerabilities and check them against policies
 #[derive(Debug, Parser)]

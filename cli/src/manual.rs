@@ -2,6 +2,7 @@
 
 use crate::help::{self, GROUPS};
 use clap::{Arg, Command};
+use std::collections::HashMap;
 use std::fmt::Write;
 use std::fs;
 
@@ -11,46 +12,94 @@ const INTRODUCTION: &str = "\
 
 <!-- Generated: UPDATE_GOLDEN=1 cargo test -p kedgectl manual -->
 
-`--help` prints the same text for each command. `create` is an alias of `add`, `show` of `get`, and
-`remove` and `rm` of `delete`.
+`--help` prints the same text for each command. An option that several commands share is described at the first of
+them, and linked after \"Also\" at the others. `create` is an alias of `add`, `show` of `get`, and `remove` and `rm` of `delete`.
 ";
+
+#[derive(Default)]
+struct Reference {
+    text: String,
+    /// For each description of an argument, the path of the command under which it is written.
+    described: HashMap<String, String>,
+}
 
 fn reference() -> String {
     let root = help::command();
-    let mut text = format!("{INTRODUCTION}\n| Area | Commands |\n| --- | --- |\n");
+    let mut page = Reference::default();
+
+    let _ = write!(page.text, "{INTRODUCTION}\n| Area | Commands |\n| --- | --- |\n");
     for (heading, names) in GROUPS {
-        let links = names.iter().map(|name| format!("[{name}](#kedgectl-{name})"));
-        let _ = writeln!(text, "| {heading} | {} |", links.collect::<Vec<_>>().join(", "));
+        let links: Vec<_> = names.iter().map(|name| link(name)).collect();
+        let _ = writeln!(page.text, "| {heading} | {} |", links.join(", "));
     }
-    let _ = write!(text, "\n## Global options\n{}", arguments(&root));
+
+    page.text.push_str("\n## Global options\n");
+    page.add_arguments(root.get_arguments(), "");
     for name in GROUPS.iter().flat_map(|(_, names)| *names) {
-        section(&mut text, root.find_subcommand(name).unwrap(), name);
+        page.add_section(root.find_subcommand(name).unwrap(), name);
     }
-    text
+    page.text
 }
 
-fn section(text: &mut String, command: &Command, path: &str) {
-    let level = if path.contains(' ') { "###" } else { "##" };
-    let about = escaped(&command.get_about().unwrap().to_string());
-    let _ = write!(text, "\n{level} kedgectl {path}\n\n{about}.\n{}", arguments(command));
-    if let Some(examples) = help::examples(path) {
-        let _ = writeln!(text, "\n```sh\n{examples}\n```");
+fn link(path: &str) -> String {
+    format!("[{path}]({})", anchor(path))
+}
+
+fn anchor(path: &str) -> String {
+    format!("#kedgectl-{}", path.replace(' ', "-"))
+}
+
+impl Reference {
+    fn add_section(&mut self, command: &Command, path: &str) {
+        let level = if path.contains(' ') { "###" } else { "##" };
+        let about = escaped(&command.get_about().unwrap().to_string());
+        let advice = help::successor(path).map(|new| format!(" Prefer {}.", link(new)));
+        let advice = advice.unwrap_or_default();
+        let _ = write!(self.text, "\n{level} kedgectl {path}\n\n{about}.{advice}\n");
+
+        self.add_arguments(command.get_arguments().filter(|it| !it.is_global_set()), path);
+
+        // An example without arguments only repeats the heading.
+        let examples = help::examples(path).filter(|text| *text != format!("kedgectl {path}"));
+        if let Some(examples) = examples {
+            let _ = writeln!(self.text, "\n```sh\n{examples}\n```");
+        }
+
+        for child in command.get_subcommands() {
+            let path = format!("{path} {}", child.get_name());
+            if !child.is_hide_set() || help::successor(&path).is_some() {
+                self.add_section(child, &path);
+            }
+        }
     }
-    for child in command.get_subcommands().filter(|it| !it.is_hide_set()) {
-        section(text, child, &format!("{path} {}", child.get_name()));
+
+    fn add_arguments<'a>(&mut self, arguments: impl Iterator<Item = &'a Arg>, path: &str) {
+        let mut lines = Vec::new();
+        let mut shared = Vec::new();
+
+        for argument in arguments.filter(|it| !it.is_hide_set()) {
+            let line = line(argument);
+            match (self.described.get(&line), argument.get_long()) {
+                (Some(first), Some(long)) => {
+                    shared.push(format!("[`--{long}`]({})", anchor(first)));
+                }
+                _ => {
+                    self.described.insert(line.clone(), path.to_owned());
+                    lines.push(line);
+                }
+            }
+        }
+
+        if !shared.is_empty() {
+            lines.push(format!("- Also: {}", shared.join(", ")));
+        }
+        if !lines.is_empty() {
+            let _ = writeln!(self.text, "\n{}", lines.join("\n"));
+        }
     }
 }
 
-fn arguments(command: &Command) -> String {
-    let rows: String = command.get_arguments().filter(|it| !it.is_hide_set()).map(row).collect();
-    if rows.is_empty() {
-        rows
-    } else {
-        format!("\n| Argument | Description |\n| --- | --- |\n{rows}")
-    }
-}
-
-fn row(argument: &Arg) -> String {
+fn line(argument: &Arg) -> String {
     let id = argument.get_id().as_str().to_uppercase();
     let value = argument.get_value_names().map_or(id, |names| names[0].to_string());
     let name = match (argument.get_long(), argument.get_action().takes_values()) {
@@ -72,11 +121,11 @@ fn row(argument: &Arg) -> String {
     if let [default] = argument.get_default_values() {
         let _ = write!(help, " (default: `{}`)", default.to_string_lossy());
     }
-    format!("| {short}`{}` | {help} |\n", name.replace('|', "\\|"))
+    format!("- {short}`{name}`: {help}")
 }
 
 fn escaped(text: &str) -> String {
-    text.replace('|', "\\|").replace('<', "&lt;").replace('*', "\\*").replace('\n', " ")
+    text.replace('<', "&lt;").replace('*', "\\*").replace('\n', " ")
 }
 
 #[test]

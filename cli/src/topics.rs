@@ -77,6 +77,7 @@ else from the Docker and Podman configuration, where the longest matching reposi
 pub(crate) fn help(words: &[String]) -> Result<String, Failure> {
     let words: Vec<&str> = words.iter().map(String::as_str).collect();
     match words.as_slice() {
+        ["commands"] => Ok(help::all_commands()),
         ["exit-codes"] => Ok(exit_codes()),
         ["environment"] => Ok(environment()),
         ["formats"] => Ok(FORMATS.to_owned()),
@@ -108,7 +109,7 @@ fn command(words: &[&str]) -> Result<String, Failure> {
     for word in words {
         found = found.find_subcommand_mut(word).ok_or_else(|| {
             Failure::usage(format!("unknown command or topic '{word}'"))
-                .hint("available topics: exit-codes, environment, formats, targets")
+                .hint("available topics: commands, exit-codes, environment, formats, targets")
         })?;
     }
     Ok(found.render_long_help().to_string())

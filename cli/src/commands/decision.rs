@@ -198,7 +198,7 @@ pub(crate) fn show(session: &Session, output: &ListOutput, row: &Decision) -> Re
         output.object(session.out, "Decision", row, facts(row))?;
     }
     let (id, status) = (row.id, row.status.as_str());
-    let command = format!("another user must run 'kedgectl decision approve {id}'");
+    let command = format!("another user must run 'kedgectl waiver approve decision:{id}'");
     match (&row.request, row.status, row.expires_at) {
         (Some(_), DecisionStatus::Pending, _) => {
             session

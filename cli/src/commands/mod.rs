@@ -202,7 +202,7 @@ pub(crate) enum Command {
         /// Output directory
         folder: std::path::PathBuf,
     },
-    /// Show help for a command or topic (exit-codes, environment, formats, targets)
+    /// Show help for a command or topic (commands, exit-codes, environment, formats, targets)
     Help {
         /// Command or topic
         words: Vec<String>,

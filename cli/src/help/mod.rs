@@ -2,7 +2,8 @@
 //! command, and synonyms of the common verbs.
 
 use crate::cli::Cli;
-use clap::{Command, CommandFactory};
+use clap::builder::StyledStr;
+use clap::{Arg, Command, CommandFactory};
 use std::collections::HashMap;
 use std::fmt::Write;
 use std::sync::LazyLock;
@@ -64,6 +65,69 @@ pub(crate) const GROUPS: [(&str, &[&str]); 8] = [
     ("Other", &["version", "completion", "help"]),
 ];
 
+/// The commands of the first help page. `kedgectl help commands` lists all.
+const COMMON: [&str; 25] = [
+    "scan",
+    "fix",
+    "sbom",
+    "db",
+    "login",
+    "asset",
+    "image",
+    "package",
+    "registry",
+    "repo",
+    "application",
+    "finding",
+    "waiver",
+    "policy",
+    "report",
+    "feed",
+    "workload",
+    "admission",
+    "notification",
+    "user",
+    "cluster",
+    "system",
+    "doctor",
+    "install",
+    "help",
+];
+
+/// Released commands that do what another command does. Only the reference lists them.
+const SUPERSEDED: [(&str, &str); 10] = [
+    ("decision approve", "waiver approve"),
+    ("decision reject", "waiver reject"),
+    ("exception delete", "waiver revoke"),
+    ("exception list", "waiver list"),
+    ("group add", "group user"),
+    ("group grant", "group role"),
+    ("group remove", "group user"),
+    ("group revoke", "group role"),
+    ("vuln export", "report run"),
+    ("vuln images", "finding list"),
+];
+
+/// The IDs of the arguments in `scan -h`.
+const COMMON_SCAN_ARGUMENTS: [&str; 9] = [
+    "target",
+    "output",
+    "fail_on",
+    "fail_on_kev",
+    "severity",
+    "only_fixed",
+    "policy",
+    "fix_plan",
+    "platform",
+];
+const SCAN_SUMMARY: &str = "\
+Examples:
+  kedgectl scan alpine:3.20
+  kedgectl scan registry.example.com/app:1 --fail-on high --only-fixed
+  kedgectl scan dir:. --fail-on high --baseline auto  # fail only on what a pull request adds
+
+For all options, run 'kedgectl scan --help'.";
+
 /// Groups of verbs with the same meaning. A command named by the first verb gets the other verbs as
 /// hidden aliases, unless a sibling command already uses them.
 const SYNONYMS: [&[&str]; 7] = [
@@ -90,12 +154,37 @@ static EXAMPLES: LazyLock<HashMap<&str, &str>> = LazyLock::new(|| {
 /// Returns the complete command tree.
 pub(crate) fn command() -> Command {
     let root = with_subcommands(Cli::command(), "");
-    let (header, groups) = (root.get_styles().get_header(), groups(&root));
+    let globals: Vec<Arg> = root.get_arguments().cloned().collect();
+    let root = root.mut_subcommand("scan", |scan| with_short_help(scan, globals));
+
+    let header = root.get_styles().get_header();
+    let groups = groups(&root, |name| COMMON.contains(&name));
     let template = format!(
         "{{about-with-newline}}\n{{usage-heading}} {{usage}}\n{groups}\n\
          {header}Options:{header:#}\n{{options}}{{after-help}}"
     );
     root.help_template(template)
+}
+
+/// Returns the text of `kedgectl help commands`.
+pub(crate) fn all_commands() -> String {
+    let styled = StyledStr::from(groups(&command(), |_| true));
+    styled.to_string().trim_start().to_owned()
+}
+
+/// Leaves only the common arguments in `-h`. Copies of the global arguments replace the inherited ones.
+fn with_short_help(scan: Command, globals: Vec<Arg>) -> Command {
+    let examples = scan.get_after_help().cloned().unwrap_or_default();
+    let scan = scan.args(globals).mut_args(|argument| {
+        let is_common = COMMON_SCAN_ARGUMENTS.contains(&argument.get_id().as_str());
+        argument.hide_short_help(!is_common)
+    });
+    scan.after_help(SCAN_SUMMARY).after_long_help(examples)
+}
+
+/// Returns the command that does the work of a [`SUPERSEDED`] one.
+pub(crate) fn successor(path: &str) -> Option<&'static str> {
+    SUPERSEDED.iter().find(|(old, _)| *old == path).map(|(_, new)| *new)
 }
 
 /// Returns the examples of the command at `path`, one per line, continued with `\`.
@@ -104,12 +193,13 @@ pub(crate) fn examples(path: &str) -> Option<&'static str> {
 }
 
 /// Lists the commands under their headings. clap supports headings only for flags.
-fn groups(root: &Command) -> String {
+fn groups(root: &Command, is_listed: fn(&str) -> bool) -> String {
     let (header, literal) = (root.get_styles().get_header(), root.get_styles().get_literal());
     let mut text = String::new();
     for (heading, names) in GROUPS {
         let _ = writeln!(text, "\n{header}{heading}:{header:#}");
-        for command in names.iter().filter_map(|name| root.find_subcommand(name)) {
+        let listed = names.iter().filter(|name| is_listed(name));
+        for command in listed.filter_map(|name| root.find_subcommand(name)) {
             let about = command.get_about().map(ToString::to_string).unwrap_or_default();
             let _ = writeln!(text, "  {literal}{:<12}{literal:#}  {about}", command.get_name());
         }
@@ -125,7 +215,8 @@ fn with_subcommands(parent: Command, path: &str) -> Command {
         let path = format!("{path} {name}").trim_start().to_owned();
         let synonyms = SYNONYMS.into_iter().find(|verbs| verbs[0] == name).unwrap_or_default();
         let free = synonyms.iter().filter(|verb| !taken.iter().any(|name| name == *verb));
-        with_examples(with_subcommands(command.aliases(free), &path), &path)
+        let is_hidden = command.is_hide_set() || successor(&path).is_some();
+        with_examples(with_subcommands(command.aliases(free).hide(is_hidden), &path), &path)
     })
 }
 
@@ -141,8 +232,8 @@ fn with_examples(command: Command, path: &str) -> Command {
 }
 
 fn overview(command: &Command, path: &str) -> String {
-    let sections =
-        command.get_subcommands().filter_map(|it| examples(&format!("{path} {}", it.get_name())));
+    let listed = command.get_subcommands().filter(|it| !it.is_hide_set());
+    let sections = listed.filter_map(|it| examples(&format!("{path} {}", it.get_name())));
     let first = |section: &'static str| section.split("\nkedgectl ").next().unwrap_or(section);
     sections.take(OVERVIEW_EXAMPLES).map(first).collect::<Vec<_>>().join("\n")
 }
@@ -152,8 +243,11 @@ mod tests {
     use super::*;
 
     fn runnable(command: &Command, path: &str, paths: &mut Vec<String>) {
-        for child in command.get_subcommands().filter(|it| !it.is_hide_set()) {
+        for child in command.get_subcommands() {
             let path = format!("{path} {}", child.get_name()).trim_start().to_owned();
+            if child.is_hide_set() && successor(&path).is_none() {
+                continue;
+            }
             runnable(child, &path, paths);
             paths.extend((!child.is_subcommand_required_set()).then_some(path));
         }
@@ -168,6 +262,19 @@ mod tests {
         names.sort_unstable();
         grouped.sort_unstable();
         assert_eq!(names, grouped);
+    }
+
+    #[test]
+    fn the_tables_name_existing_commands_and_arguments() {
+        let root = command();
+        let paths = SUPERSEDED.into_iter().flat_map(|(old, new)| [old, new]).chain(COMMON);
+        for path in paths {
+            assert!(path.split(' ').try_fold(&root, Command::find_subcommand).is_some(), "{path}");
+        }
+
+        let scan = root.find_subcommand("scan").unwrap();
+        let common = scan.get_arguments().filter(|it| !it.is_hide_short_help_set());
+        assert_eq!(common.count(), COMMON_SCAN_ARGUMENTS.len());
     }
 
     #[test]

@@ -7,6 +7,8 @@ fn help_texts() {
     let home = Home::new();
     for (name, arguments) in [
         ("kedgectl.txt", &["--help"][..]),
+        ("commands.txt", &["help", "commands"]),
+        ("scan-short.txt", &["scan", "-h"]),
         ("scan.txt", &["scan", "--help"]),
         ("sbom.txt", &["sbom", "--help"]),
         ("sbom-generate.txt", &["sbom", "generate", "--help"]),
@@ -27,6 +29,12 @@ fn help_texts() {
         assert_eq!(run.stderr, "", "{name}");
         check_golden(name, &run.stdout);
     }
+}
+
+#[test]
+fn the_short_help_of_scan_fits_on_a_screen() {
+    let line_count = Home::new().ok(&["scan", "-h"]).stdout.lines().count();
+    assert!(line_count <= 40, "{line_count} lines");
 }
 
 #[test]
