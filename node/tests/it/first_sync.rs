@@ -30,6 +30,7 @@ async fn a_partial_generation_is_shown_as_a_running_first_sync() {
         ("/console/", "The first feed sync is running: "),
         (&image_page, "The first feed sync is running: "),
         ("/console/feeds", ">Downloading<"),
+        ("/kedge/v1/system/doctor", "the first feed sync has not finished"),
     ] {
         let answer = node.admin.get(page).await;
         assert!(answer.text.contains(text), "{page}: {}", answer.text);

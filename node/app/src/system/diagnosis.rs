@@ -94,6 +94,8 @@ struct Facts {
     notice: String,
     is_drill: bool,
     has_data: bool,
+    /// False while the data is only what an unfinished first sync has activated.
+    has_synced: bool,
     /// The oldest feed that any image needs.
     oldest_feed: Result<Option<FeedAge>, String>,
     statements: Vec<FeedStatements>,
@@ -255,6 +257,15 @@ fn feeds(facts: &Facts, report: Report<'_>) {
         let text = "there is no vulnerability data, so no image can be checked".to_owned();
         return report(Level::Fail, text, offline);
     }
+    if !facts.has_synced {
+        let text = "the first feed sync has not finished, so findings are incomplete".to_owned();
+        report(
+            Level::Warn,
+            text,
+            "follow it with 'kedgectl feed status', or run 'kedgectl feed sync'",
+        );
+    }
+
     match &facts.oldest_feed {
         Ok(Some(FeedAge { feed, scope, fetched, is_stale: true })) => {
             let days = facts.now.days_since(*fetched);
@@ -407,6 +418,7 @@ pub(crate) async fn diagnose(cx: &Context, caller: &Identity) -> Result<Vec<Find
         notice: cx.options().notice.clone(),
         is_drill: cx.handle().is_drill(),
         has_data: cx.handle().read(feed::state)?.active.is_some(),
+        has_synced: super::generations::has_synced_feeds(cx)?,
         oldest_feed: cx.system().estate().oldest_feed(None).await.map_err(|it| it.message),
         // `oldest_feed` reports an unreadable generation.
         statements: cx.system().feeds().statements().await.unwrap_or_default(),
@@ -488,6 +500,7 @@ mod tests {
             notice: String::new(),
             is_drill: false,
             has_data: true,
+            has_synced: true,
             oldest_feed: Ok(None),
             statements: Vec::new(),
             failed_probes: Vec::new(),

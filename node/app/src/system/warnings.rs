@@ -20,6 +20,7 @@ use kedge_state::{
     account, authority, clock, key, notification, provider, reach, registry, subscription, user,
 };
 use parking_lot::Mutex;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::time::Instant;
 
@@ -99,7 +100,7 @@ pub struct Warnings {
     pub dead_letters: Vec<(AccountName, u64)>,
     /// The enabled notification endpoints whose latest delivery failed, with their accounts.
     pub failing_endpoints: Vec<String>,
-    /// The actively watched repositories whose latest check failed, with their accounts.
+    /// The repositories in which the latest check of a watch or a followed tag failed, with their accounts.
     pub failing_watches: Vec<String>,
     /// How far the clock is ahead of the guarded time, in milliseconds.
     pub clock_ahead_ms: i64,
@@ -196,14 +197,19 @@ fn failing_endpoints(handle: &Handle, account: &AccountName) -> Result<Vec<Strin
 }
 
 fn failing_watches(handle: &Handle, account: &AccountName) -> Result<Vec<String>, StateError> {
-    let watches =
-        handle.read(|view| subscription::list(view, account, SubscriptionKind::RepoUpdate))?;
+    let mut repositories = BTreeMap::new();
+    for kind in [SubscriptionKind::RepoUpdate, SubscriptionKind::TagUpdate] {
+        let watches = handle.read(|view| subscription::list(view, account, kind))?;
+        let active = watches.iter().filter(|watch| watch.state == SubscriptionState::Active);
+        let places = active.map(|watch| watch.place.without_tag());
+        repositories.extend(places.map(|place| (place.name(), place)));
+    }
 
     let mut failing = Vec::new();
-    for watch in watches.iter().filter(|watch| watch.state == SubscriptionState::Active) {
-        let status = handle.read(|view| subscription::repository(view, account, &watch.place))?;
+    for (name, place) in repositories {
+        let status = handle.read(|view| subscription::repository(view, account, &place))?;
         if status.is_some_and(|status| status.failure.is_some()) {
-            failing.push(format!("{} in {account}", watch.place.name()));
+            failing.push(format!("{name} in {account}"));
         }
     }
     Ok(failing)

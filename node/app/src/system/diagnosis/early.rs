@@ -95,7 +95,11 @@ pub(super) fn watches(facts: &Facts, report: Report<'_>) {
     if !failing.is_empty() {
         let names = join_names(failing.iter().cloned());
         let text = format!("new images may be missed in these repositories: {names}");
-        report(Level::Warn, text, "in each account, 'kedgectl repo list' shows the cause");
+        report(
+            Level::Warn,
+            text,
+            "in each account, 'kedgectl repo list' or 'kedgectl event list --level error' shows the cause",
+        );
     }
 }
 
