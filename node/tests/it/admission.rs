@@ -53,7 +53,7 @@ pub(crate) async fn add(node: &TestNode, registry: &FakeRegistry) {
 }
 
 /// Adds a policy that stops fixable high findings and maps only these tags.
-async fn stop_high(node: &TestNode, id: &str, tags: &str) {
+pub(crate) async fn stop_high(node: &TestNode, id: &str, tags: &str) {
     let mapping = json!({"id": "m", "name": "m", "registry": "*", "repository": "*",
         "image": {"type": "tag", "value": tags}, "rule_set_ids": ["r"], "allowlist_ids": []});
     let params = json!([{"name": "package_type", "value": "all"},

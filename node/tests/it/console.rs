@@ -1,6 +1,7 @@
 //! The console, as used by a browser.
 
 mod findings;
+mod first_steps;
 mod fix_plan;
 mod permissions;
 mod policies;

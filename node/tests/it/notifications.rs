@@ -295,3 +295,25 @@ async fn an_image_that_fails_under_two_tags_sends_each_message_once() {
         assert!(asset["running"].is_null(), "no agent reports an inventory: {message}");
     }
 }
+
+#[tokio::test]
+async fn only_the_admin_account_delivers_to_a_private_address() {
+    let node = TestNode::start().await;
+    node.admin.post("/v2/accounts", &json!({"name": "shop"})).await;
+    let (url, _received) = receiver(&[200, 200]).await;
+    let body = json!({
+        "kind": "webhook",
+        "configuration": {"description": "siem", "url": url},
+        "selectors": [{"type": "user.policy.*"}],
+    });
+
+    let mut results = Vec::new();
+    for account in ["shop", "admin"] {
+        let client = node.admin.acting_in(account);
+        let added = client.post("/kedge/v1/notifications/endpoints", &body).await.json();
+        let test =
+            format!("/kedge/v1/notifications/endpoints/{}/test", added["id"].as_str().unwrap());
+        results.push(client.post(&test, &Value::Null).await.json()["status"] == "success");
+    }
+    assert_eq!(results, [false, true]);
+}

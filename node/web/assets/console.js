@@ -78,6 +78,22 @@ const suggest = later(200, async () => {
 });
 search?.addEventListener("input", suggest);
 
+// --- Single sign-on ---
+
+// An identity provider asks for these addresses before it issues the values of the other fields.
+each("[data-sign-on]", (address) => {
+  const form = /** @type {HTMLFormElement} */ (address.closest("form"));
+  const name = /** @type {HTMLInputElement} */ (form.elements.namedItem("name"));
+  const url = /** @type {HTMLInputElement} */ (form.elements.namedItem("console_url"));
+  url.value ||= location.origin;
+
+  const show = () => {
+    address.textContent = `${url.value.replace(/\/+$/, "")}/console/sign-in/${name.value || "NAME"}/${address.dataset.signOn}`;
+  };
+  form.addEventListener("input", show);
+  show();
+});
+
 // --- Buttons ---
 
 addEventListener("click", async (event) => {

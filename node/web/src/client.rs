@@ -36,7 +36,7 @@ pub(crate) const JSON: HeaderValue = HeaderValue::from_static("application/json"
 pub(crate) const ACCOUNT_COOKIE: &str = "kedge-account";
 
 /// The API's error code, and a text that replaces the API's advice for programs.
-const NO_QUORUM: &str = "no_quorum";
+pub(crate) const NO_QUORUM: &str = "no_quorum";
 const NO_QUORUM_TEXT: &str = "This node cannot reach a majority of the cluster's voters, so it cannot \
                               show current data or save changes.";
 
@@ -117,6 +117,20 @@ impl Client {
             headers.insert(ACCOUNT, account);
         }
         Self { interface, headers, permits: Permits::default() }
+    }
+
+    /// Returns a client for the session that these `Set-Cookie` values begin.
+    pub(crate) fn with_session(&self, cookies: &[HeaderValue]) -> Self {
+        let mut client = self.clone();
+        client.headers.remove(ACCOUNT);
+        client.headers.remove(AUTHORIZATION);
+        client.headers.remove(COOKIE);
+
+        let pairs = cookies.iter().filter_map(|cookie| cookie.to_str().ok()?.split(';').next());
+        for pair in pairs.filter_map(|pair| HeaderValue::from_str(pair).ok()) {
+            client.headers.append(COOKIE, pair);
+        }
+        client
     }
 
     /// Returns the selected account, if any.
@@ -404,8 +418,8 @@ fn refusal(status: StatusCode, bytes: &[u8]) -> PageError {
     let detail = body.detail.as_str().unwrap_or_default().to_owned();
     let texts = [body.message, detail, body.title, status.to_string()];
     let message = texts.into_iter().find(|text| !text.is_empty()).unwrap_or_default();
-    let lacks_quorum = body.code == NO_QUORUM || body.detail["code"] == NO_QUORUM;
-    let message = if lacks_quorum {
+    let code = body.code.as_str().or(body.detail["code"].as_str()).unwrap_or_default().to_owned();
+    let message = if code == NO_QUORUM {
         NO_QUORUM_TEXT.to_owned()
     } else {
         explain_missing_permission(&message).unwrap_or(message)
@@ -415,7 +429,7 @@ fn refusal(status: StatusCode, bytes: &[u8]) -> PageError {
     let request_id = ids.into_iter().find(|id| !id.is_empty()).unwrap_or_default();
     let details = body.detail["validation_details"].as_array().into_iter().flatten();
     let details = details.filter_map(Value::as_str).map(str::to_owned).collect();
-    PageError::Rejected { status, message, request_id, details, lacks_quorum }
+    PageError::Rejected { status, message, request_id, details, code }
 }
 
 #[cfg(test)]

@@ -291,7 +291,7 @@ impl Console {
         client: &Client,
         refusal: &PageError,
     ) -> Response {
-        if !matches!(refusal, PageError::Rejected { lacks_quorum: true, .. }) {
+        if !matches!(refusal, PageError::Rejected { code, .. } if code == client::NO_QUORUM) {
             return self.refuse(request, refusal);
         }
 

@@ -47,7 +47,8 @@ pub(crate) enum PageError {
         request_id: String,
         /// A document's validation errors, each with a class, location and message.
         details: Vec<String>,
-        lacks_quorum: bool,
+        /// The API's error code, if it sent one.
+        code: String,
     },
 }
 
@@ -55,7 +56,7 @@ impl PageError {
     /// Creates an error that originates in the console.
     pub(crate) fn new(status: StatusCode, message: impl Into<String>) -> Self {
         let (request_id, details) = (String::new(), Vec::new());
-        Self::Rejected { status, message: message.into(), request_id, details, lacks_quorum: false }
+        Self::Rejected { status, message: message.into(), request_id, details, code: String::new() }
     }
 
     pub(crate) fn invalid(message: &str) -> Self {
@@ -82,8 +83,8 @@ impl PageError {
         match self {
             Self::SignIn => context! { status => 401, message => "Sign in first." },
             Self::Redirect(_) | Self::Draft => context! { status => 200, message => "" },
-            Self::Rejected { status, message, request_id, .. } => {
-                context! { status => status.as_u16(), message, request_id }
+            Self::Rejected { status, message, request_id, code, .. } => {
+                context! { status => status.as_u16(), message, request_id, code }
             }
         }
     }

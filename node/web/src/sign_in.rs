@@ -7,11 +7,13 @@ use crate::page::PageError;
 use crate::response::{document, internal_error, redirect};
 use crate::templates::Templates;
 use crate::{BASE, client, sign_on};
+use futures::try_join;
 use http::header::SET_COOKIE;
 use http::{HeaderMap, HeaderValue, Method, Request, StatusCode, Uri};
 use kedge_api::anchore::users::{
     AddCredential, CredentialKind, CredentialRequest, GetUser, Secret,
 };
+use kedge_api::kedge::roles::{GetOwnPermissions, ListOwnAccounts};
 use kedge_api::kedge::sessions::{BeginSession, EndSession, SessionRequest};
 use kedge_rest::{Body, Interface, Response};
 use minijinja::{Value, context};
@@ -38,6 +40,22 @@ pub(crate) fn next(text: &str) -> String {
 pub(crate) fn begin(text: &str) -> String {
     let next = next(text);
     if next == format!("{BASE}/") { format!("{BASE}{}", crate::pages::START) } else { next }
+}
+
+/// Returns the account in which a session begins. It is empty for the user's own account, unless the
+/// user has roles only in others, as most users of an identity provider do.
+pub(crate) async fn first_account(client: &Client) -> String {
+    let answers = try_join!(
+        client.call(GetUser {}),
+        client.call(GetOwnPermissions {}),
+        client.call(ListOwnAccounts {})
+    );
+    let Ok((user, permissions, own)) = answers else { return String::new() };
+
+    if permissions.administrator || own.accounts.contains(&user.account_name) {
+        return String::new();
+    }
+    own.accounts.into_iter().next().unwrap_or_default()
 }
 
 pub(crate) async fn answer(
@@ -76,13 +94,13 @@ pub(crate) async fn answer(
         }
     };
     match session.await {
+        // The selected account must not carry over to the next user.
+        Ok(cookies) if form.action() == "sign-out" => {
+            with_cookies(switch("", &format!("{BASE}{PATH}")), cookies)
+        }
         Ok(cookies) => {
-            // Clear the selected account so that it does not carry over to the next user.
-            let to = match form.action() {
-                "sign-out" => format!("{BASE}{PATH}"),
-                _ => begin(form.text("next")),
-            };
-            with_cookies(switch("", &to), cookies)
+            let account = first_account(&client.with_session(&cookies)).await;
+            with_cookies(switch(&account, &begin(form.text("next"))), cookies)
         }
         // A visitor without a session is already signed out.
         Err(PageError::SignIn) if form.action() == "sign-out" => redirect(&format!("{BASE}{PATH}")),

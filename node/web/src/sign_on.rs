@@ -163,8 +163,8 @@ async fn handle_callback(
         PageError::new(StatusCode::INTERNAL_SERVER_ERROR, "The page could not be rendered.")
     })?;
     let mut response = document(text, StatusCode::OK, headers);
-    // Clear the selected account so that it does not carry over to the next user.
-    let other = sign_in::switch("", "").headers().get(SET_COOKIE).cloned();
+    let account = sign_in::first_account(&client.with_session(&cookies)).await;
+    let other = sign_in::switch(&account, "").headers().get(SET_COOKIE).cloned();
     for cookie in cookies.into_iter().chain(other).chain(pending("", SAME_SITE_LAX)) {
         response.headers_mut().append(SET_COOKIE, cookie);
     }

@@ -188,6 +188,9 @@ pub struct FeedGeneration {
     /// The previous generation, retained for rollback.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub previous: Option<String>,
+    /// Whether the data is from an imported bundle.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub imported: bool,
 }
 
 /// Query of `GET /kedge/v1/feeds/segments/{digest}`.

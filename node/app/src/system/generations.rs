@@ -99,6 +99,7 @@ pub(super) fn api_generation(active: &Generation, previous: Option<&Generation>)
         built_at: active.built_at,
         record_count: active.record_count,
         size: active.bytes,
+        imported: active.imported,
         previous: previous.map(|previous| previous.id.clone()),
     }
 }

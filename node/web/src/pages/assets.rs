@@ -103,7 +103,8 @@ pub(super) async fn by_id(
 
 pub(crate) async fn show(visit: Visit) -> Content {
     let dialog = visit.query_text("add");
-    let visit = visit.without("add");
+    let reference = visit.query_text("reference");
+    let visit = visit.without("add").without("reference");
     let parameters = findings::parameters(&visit)?;
 
     // A count links to its list with a filter, and must equal the number of rows.
@@ -126,7 +127,7 @@ pub(crate) async fn show(visit: Visit) -> Content {
         }
         Err(error) => rejection(error, &parameters)?,
     };
-    Ok(context! { dialog, group, controls => controls?, ..result })
+    Ok(context! { dialog, reference, group, controls => controls?, ..result })
 }
 
 /// Redirects from the former lists of images and sources, unless one of their forms was rejected.

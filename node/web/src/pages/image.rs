@@ -39,6 +39,7 @@ use kedge_api::anchore::images::{
     ImageAnalysisRequest, ImageSource, RegistryDigestSource,
 };
 use kedge_api::kedge::analyzers::GetImageAnalyzers;
+use kedge_api::kedge::assets::{ListAssets, ListAssetsQuery};
 use kedge_api::kedge::builds::{PinImage, PinRequest, UnpinImage};
 use kedge_api::kedge::findings::{ExplainVulnerability, FindingsQuery, GetImageFindings};
 use kedge_api::kedge::fix_plan::{FixPlanQuery, GetImageFixPlan};
@@ -46,6 +47,9 @@ use kedge_api::kedge::running::{ListRunningImages, RunningQuery};
 use layers::PackageLayers;
 use minijinja::context;
 use minijinja::value::Serde;
+
+/// The number of images that the page of their base image names.
+const BUILT_ON_ROWS: usize = 5;
 
 /// Returns the digest of the requested image.
 fn digest(visit: &Visit) -> String {
@@ -102,7 +106,10 @@ pub(crate) async fn plan(visit: Visit) -> Content {
         return Ok(head);
     }
     let query = FixPlanQuery { tag: visit.query_text("tag"), policy_id: None };
-    let (plan, analyzers, matches) = join!(
+    let base = Some(digest(&visit));
+    let built_on = ListAssetsQuery { base, limit: Some(BUILT_ON_ROWS), ..Default::default() };
+    let (built_on, plan, analyzers, matches) = join!(
+        visit.client.call(ListAssets { query: built_on }),
         visit.client.call(GetImageFixPlan { image_digest: digest(&visit), query }),
         visit.client.call(GetImageAnalyzers { image_digest: digest(&visit) }),
         visit
@@ -114,7 +121,10 @@ pub(crate) async fn plan(visit: Visit) -> Content {
         Err(error) => context! { problem => error.value() },
     };
     let plan = fix_plan::section(&visit, &image.image_digest.to_string(), plan).await;
-    Ok(context! { analyzers, fix => plan, unidentified => unidentified::card(matches), ..head })
+    let built_on = built_on.ok().map(Serde);
+    Ok(
+        context! { analyzers, built_on, fix => plan, unidentified => unidentified::card(matches), ..head },
+    )
 }
 
 pub(crate) async fn workloads(visit: Visit) -> Content {

@@ -137,6 +137,14 @@ fn explain_duplicate(mut error: PageError, registry: &str) -> PageError {
     error
 }
 
+/// Leads back to the image that needed the registry, if there is one.
+fn after_adding(form: &Form) -> String {
+    match form.optional("for") {
+        Some(image) => format!("/assets?add=image&reference={}", encode(&image)),
+        None => "/registries?done=added".to_owned(),
+    }
+}
+
 pub(crate) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
     let query = ValidateQuery { validate: Some(form.is_checked("validate")) };
     let registry = address(&form);
@@ -147,13 +155,13 @@ pub(crate) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
             let added = added.map_err(|error| explain_duplicate(error, &registry));
             // The draft shows which step of the test fails.
             added.map_err(|error| test_failure(&error).map_or(error, |_| PageError::Draft))?;
-            Ok("/registries?done=added".to_owned())
+            Ok(after_adding(&form))
         }
         "add-untested" => {
             let query = ValidateQuery { validate: Some(false) };
             let added = visit.client.send(CreateRegistry { query, body: request(&form) }).await;
             added.map_err(|error| explain_duplicate(error, &registry))?;
-            Ok("/registries?done=added".to_owned())
+            Ok(after_adding(&form))
         }
         "edit" => {
             let update = UpdateRegistry { registry, query, body: request(&form) };

@@ -1,6 +1,8 @@
 //! The running workloads by cluster, and the agents that report them. The page's URL has the
 //! parameters of the API operation.
 
+mod refused;
+
 use super::assets::{self, DEFAULT_ORDER, EXPLOITED, FINDINGS, OVERDUE, TEAM, VERDICT};
 use super::findings;
 use crate::form::Form;
@@ -59,12 +61,13 @@ fn admission_modes(webhook: &AdmissionWebhook) -> Vec<&str> {
 pub(crate) async fn show(visit: Visit) -> Content {
     let parameters = findings::parameters(&visit)?;
     let list = ListWorkloads { query: ListWorkloadsQuery::default() };
-    let (page, controls, agents, analysis, webhooks) = join!(
+    let (page, controls, agents, analysis, webhooks, refused) = join!(
         visit.client.call_with_query(list, parameters.clone().into_iter().collect()),
         assets::controls(&visit, "workload", &parameters),
         visit.client.call(ListIntegrations { query: IntegrationsQuery::default() }),
         visit.client.call(GetRunningAnalysis {}),
         visit.client.call(ListAdmissionWebhooks {}),
+        refused::rows(&visit),
     );
     let admission: Option<BTreeMap<String, String>> = if_allowed(webhooks)?.map(|list| {
         list.webhooks.iter().map(|it| (it.name.clone(), admission_modes(it).join(" or "))).collect()
@@ -80,6 +83,7 @@ pub(crate) async fn show(visit: Visit) -> Content {
     Ok(context! {
         admission => admission.map(Serde),
         controls => controls?,
+        refused => refused?,
         setting => if_allowed(analysis)?.map(Serde),
         agents => if_allowed(agents)?.map(|list| Serde(list.items)),
         ..result

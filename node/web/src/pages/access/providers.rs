@@ -2,6 +2,13 @@
 
 use crate::form::Form;
 use crate::page::{Content, PageError, Visit, if_allowed};
+use kedge_api::anchore::accounts::{
+    AccountCreationRequest, CreateAccount, ListAccounts, ListAccountsQuery,
+};
+use kedge_api::anchore::groups::{
+    AddUserGroupRoles, CreateUserGroup, ListUserGroups, RoleName, UserGroupPost, UserGroupRolePost,
+    UserGroupsQuery,
+};
 use kedge_api::anchore::users::Secret;
 use kedge_api::kedge::providers::{
     DeleteIdentityProvider, IdentityProviderRequest, LdapSettings, ListIdentityProviders,
@@ -9,6 +16,7 @@ use kedge_api::kedge::providers::{
 };
 use minijinja::context;
 use minijinja::value::Serde;
+use std::collections::BTreeSet;
 
 pub(crate) async fn show(visit: Visit) -> Content {
     let list = if_allowed(visit.client.call(ListIdentityProviders {}).await)?;
@@ -33,6 +41,47 @@ fn groups(text: &str) -> Result<Vec<ProviderGroup>, PageError> {
         })
     };
     lines.map(pair).collect()
+}
+
+/// Creates the account for new users, unless it exists.
+async fn create_account(visit: &Visit, name: Option<&str>) -> Result<(), PageError> {
+    let Some(name) = name else { return Ok(()) };
+
+    let accounts = visit.client.call(ListAccounts { query: ListAccountsQuery::default() }).await?;
+    if accounts.iter().any(|account| account.name == name) {
+        return Ok(());
+    }
+
+    let body = AccountCreationRequest { name: name.to_owned(), email: None };
+    visit.client.send(CreateAccount { body }).await
+}
+
+/// Creates the mapped user groups that do not exist, with the form's role. Others keep their roles.
+async fn create_groups(
+    visit: &Visit,
+    mappings: &[ProviderGroup],
+    form: &Form,
+) -> Result<(), PageError> {
+    let client = &visit.client;
+    let known = client.call(ListUserGroups { query: UserGroupsQuery::default() }).await?;
+    let is_new = |name: &&String| {
+        !known.iter().any(|group| group.name == **name || group.group_uuid == **name)
+    };
+    let names: BTreeSet<_> = mappings.iter().map(|it| &it.group).filter(is_new).collect();
+
+    for name in names {
+        let description = format!("Members from {}", form.text("name"));
+        let body = UserGroupPost { name: name.clone(), description };
+        let group = client.call(CreateUserGroup { body }).await?;
+
+        if let Some(role) = form.optional("role") {
+            let domain_name = form.optional("role_account");
+            let roles = vec![RoleName { role }];
+            let body = UserGroupRolePost { for_account: None, domain_name, roles };
+            client.send(AddUserGroupRoles { group_uuid: group.group_uuid, body }).await?;
+        }
+    }
+    Ok(())
 }
 
 pub(crate) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
@@ -95,6 +144,9 @@ pub(crate) async fn act(visit: Visit, form: Form) -> Result<String, PageError> {
         require_signed_assertions: None,
         require_signed_response: None,
     };
+    create_account(&visit, body.new_users.as_deref()).await?;
+    create_groups(&visit, &body.groups, &form).await?;
+
     let query = ValidateQuery::default();
     visit.client.send(PutIdentityProvider { provider, query, body }).await?;
     Ok("/access/sign-on?done=saved".to_owned())

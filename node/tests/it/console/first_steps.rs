@@ -1,0 +1,150 @@
+//! The pages lead a new user from each obstacle to the next step.
+
+use super::links;
+use crate::admission::{answer, pod, webhook};
+use kedge_testkit::image::{debian, debian_layers};
+use kedge_testkit::node::{TestNode, TestResponse};
+use kedge_testkit::registry::FakeRegistry;
+use reqwest::header::{LOCATION, SET_COOKIE};
+use serde_json::json;
+
+const DOCTOR: &str = "/kedge/v1/system/doctor";
+
+fn link_to(page: &TestResponse, prefix: &str) -> String {
+    let found = links(&page.text).find(|link| link.starts_with(prefix));
+    found.unwrap_or_else(|| panic!("no link to {prefix}: {}", page.text))
+}
+
+#[tokio::test]
+async fn a_private_image_leads_to_its_registry_and_back() {
+    let node = TestNode::start().await;
+    let registry = FakeRegistry::with_login("ci", "registry-secret").await;
+    let image = registry.push("shop/web", "1", &debian());
+    let add_image = [("action", "add"), ("reference", image.as_str())];
+
+    let refused = node.admin.submit("/console/assets", &add_image).await;
+    let form = node.admin.get(&link_to(&refused, "/console/registries?add=")).await;
+    assert!(form.text.contains(&format!("value=\"{}\"", registry.host())), "{}", form.text);
+
+    let host = registry.host();
+    let login = [("username", "ci"), ("password", "registry-secret")];
+    let fields =
+        [[("action", "add"), ("registry", &host), ("for", &image)].as_slice(), &login].concat();
+    let added = node.admin.submit("/console/registries", &fields).await;
+    let back = node.admin.get(added.headers[LOCATION].to_str().unwrap()).await;
+    assert!(back.text.replace("&#x2f;", "/").contains(&format!("value=\"{image}\"")));
+
+    let added = node.admin.submit("/console/assets", &add_image).await;
+    assert!(added.headers[LOCATION].to_str().unwrap().starts_with("/console/images/"));
+}
+
+#[tokio::test]
+async fn the_sso_form_creates_its_account_and_only_the_missing_groups() {
+    let node = TestNode::start().await;
+    let group = json!({"name": "guests", "description": ""});
+    node.admin.post("/v2/system/user-groups", &group).await;
+
+    // The provider is unreachable, so it is not saved. A second attempt must find the rest done.
+    let fields = [
+        ("action", "ldap"),
+        ("name", "corp"),
+        ("url", "ldaps://127.0.0.1:1"),
+        ("base", "dc=example"),
+        ("filter", "(objectClass=person)"),
+        ("user_attribute", "uid"),
+        ("new_users", "sso"),
+        ("groups", "platform = cn=platform\nguests = cn=guests"),
+        ("role", "read-only"),
+        ("role_account", "admin"),
+    ];
+    for _ in 0..2 {
+        let page = node.admin.submit("/console/access/sign-on", &fields).await;
+        assert!(!page.text.contains("already exists"), "{}", page.text);
+    }
+
+    assert_eq!(node.admin.get("/v2/accounts/sso").await.ok()["name"], "sso");
+    let groups = node.admin.get("/v2/system/user-groups").await.ok();
+    let groups = groups.as_array().unwrap().iter();
+    let readers = groups.filter(|group| group.to_string().contains("read-only"));
+    assert_eq!(readers.map(|group| &group["name"]).collect::<Vec<_>>(), ["platform"]);
+}
+
+#[tokio::test]
+async fn a_session_begins_in_an_account_in_which_the_user_has_a_role() {
+    const PASSWORD: &str = "a long enough password";
+    let node = TestNode::start().await;
+    node.admin.post("/v2/accounts", &json!({"name": "sso"})).await;
+    node.admin
+        .post("/v2/accounts/sso/users", &json!({"username": "ann", "password": PASSWORD}))
+        .await;
+    let own_role = "/v2/rbac-manager/roles/full-control/members?username=ann&domain_name=sso";
+    node.admin.delete(own_role).await;
+
+    let mut selected = Vec::new();
+    for account in ["admin", "sso"] {
+        let member = json!({"username": "ann", "domain_name": account});
+        node.admin.post("/v2/rbac-manager/roles/read-only/members", &member).await;
+
+        let fields = [("username", "ann"), ("password", PASSWORD)];
+        let signed_in = node.admin.submit("/console/sign-in", &fields).await;
+        let cookies = signed_in.headers.get_all(SET_COOKIE).iter().map(|it| it.to_str().unwrap());
+        let values = cookies.filter_map(|it| it.strip_prefix("kedge-account=")?.split(';').next());
+        selected.extend(values.map(str::to_owned));
+    }
+    assert_eq!(selected, ["admin", ""]);
+}
+
+#[tokio::test]
+async fn a_refused_pod_and_a_base_image_link_to_the_image() {
+    let node = TestNode::start().await;
+    let registry = FakeRegistry::open().await;
+    node.admin.post("/v2/registries", &json!({"registry": registry.host()})).await;
+    node.sync_feeds().await;
+
+    let base = node.analyze(&registry.push("base/debian", "12", &debian_layers().build())).await;
+    let built = debian_layers().layer(&[("app/main", b"main".as_slice())]).build();
+    let name = registry.push("shop/web", "1", &built);
+    let image = node.analyze(&name).await;
+    let page_of = |image: &serde_json::Value| {
+        format!("/console/images/{}", image["image_digest"].as_str().unwrap())
+    };
+
+    let base_page = node.admin.get(&page_of(&base)).await;
+    assert_eq!(link_to(&base_page, &page_of(&image)), page_of(&image));
+
+    crate::admission::stop_high(&node, "strict", "*").await;
+    let path = webhook(&node, json!([{"name": "all", "policy_id": "strict"}]), "allow").await;
+    assert_eq!(answer(&node, &path, &pod(&name)).await["allowed"], false);
+    let events = "/v2/events?event_type=user.admission.blocked";
+    node.admin.until(events, |page| page["item_count"] == 1).await;
+
+    let workloads = node.admin.get("/console/workloads").await;
+    assert_eq!(link_to(&workloads, "/console/images/"), page_of(&image));
+}
+
+#[tokio::test]
+async fn a_first_sync_with_a_failed_feed_is_not_done() {
+    let node = TestNode::start().await;
+    let source = json!({"base_url": "http://127.0.0.1:1"});
+    node.admin.put("/kedge/v1/feeds/drivers/debian", &source).await;
+    node.admin.call(reqwest::Method::POST, "/v2/system/feeds", None).await;
+
+    let page = node.admin.get("/console/start").await.text;
+    let (_, feeds) = page.split_once("These feeds have not synced: ").expect(&page);
+    assert!(feeds.split([',', '.']).any(|name| name.trim() == "debian"), "{page}");
+}
+
+#[tokio::test]
+async fn doctor_names_a_followed_tag_that_cannot_be_checked() {
+    let node = TestNode::start().await;
+    let registry = json!({"registry": "127.0.0.1:1", "registry_verify": false});
+    node.admin.post("/v2/registries?validate=false", &registry).await.ok();
+
+    let tag =
+        json!({"subscription_type": "tag_update", "subscription_key": "127.0.0.1:1/shop/web:1"});
+    let added = node.admin.post("/v2/subscriptions", &tag).await.ok();
+    let path = format!("/v2/subscriptions/{}", added[0]["subscription_id"].as_str().unwrap());
+    node.admin.put(&path, &json!({"active": true})).await.ok();
+
+    node.admin.until(DOCTOR, |found| found.to_string().contains("shop/web in admin")).await;
+}
