@@ -10,13 +10,13 @@
 #                         binaries to use; by default those of target/debug, built when they are missing
 #        VENV             a virtual environment with browser/requirements.txt; by default made anew
 #        PICTURES         a folder for pictures of every page
-# needs: chromium, chromedriver (chromium-driver), docker-registry, skopeo, jq, curl, python3 with venv,
-#        and PyPI the first time. Exit status 75: the driver cannot be had.
+# needs: chromium, chromedriver (chromium-driver), docker-registry, skopeo, jq, curl, python3 with venv, npm,
+#        and their registries. Exit status 75: the driver cannot be had.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 # shellcheck source=../benchmarks/lib.sh
 source benchmarks/lib.sh
-need cargo chromium chromedriver docker-registry skopeo jq curl python3
+need cargo chromium chromedriver docker-registry skopeo jq curl python3 npm
 
 debug=$(target_dir)/debug
 KEDGE=${KEDGE:-$debug/kedge}
@@ -53,14 +53,15 @@ if [ -z "${VENV:-}" ]; then
 fi
 "$VENV/bin/mypy" --strict --no-error-summary --cache-dir "$work/mypy" .ci/browser/*.py
 
-typescript=(npm exec --yes --package typescript@5 -- tsc)
-if command -v npm >/dev/null && timeout 120 "${typescript[@]}" --version >"$work/log" 2>&1; then
-  # What JSDoc says of the console's own scripts.
-  "${typescript[@]}" --allowJs --checkJs --strict --noEmit \
-    --target es2023 --lib es2023,dom,dom.iterable node/web/assets/*.js
-else
-  echo "!!! SKIPPED: npm cannot install typescript, which checks the console's scripts; check npm's registry settings"
+if ! timeout 120 npm install --prefix "$work" --ignore-scripts axe-core@4.14.1 typescript@5 >"$work/log" 2>&1; then
+  echo "!!! SKIPPED: npm cannot install axe-core and typescript; check npm's registry settings"
+  exit 75
 fi
+export AXE_SCRIPT=$work/node_modules/axe-core/axe.min.js
+
+# What JSDoc says of the console's own scripts.
+"$work/node_modules/.bin/tsc" --allowJs --checkJs --strict --noEmit \
+  --target es2023 --lib es2023,dom,dom.iterable node/web/assets/*.js
 
 export KEDGE_ADMIN_PASSWORD=Admin-$RANDOM$RANDOM-$RANDOM$RANDOM KEDGE_FEEDS_MIRROR=$work/feeds
 export XDG_CONFIG_HOME=$work/config XDG_CACHE_HOME=$work/cache

@@ -29,7 +29,7 @@ declare -A required=(
   [etcd]='/usr/bin/etcd'
   [end-to-end]='docker-registry skopeo jq curl htpasswd python3'
   [documents]='python3-venv jq'
-  [browser]='chromium chromedriver docker-registry skopeo jq curl python3-venv'
+  [browser]='chromium chromedriver docker-registry skopeo jq curl python3-venv npm'
   [sign-on]='node npm slapd ldapadd openssl jq curl python3'
   [notifications]='python3-venv openssl jq'
   [python]='python3-venv git'
@@ -39,7 +39,7 @@ declare -A required=(
   [packages]='dpkg rpm skopeo openssl jq unshare python3-venv objcopy docker-registry curl musl-gcc busybox tini'
 )
 # Without these tools, a step runs but omits some of its checks.
-declare -A optional=([documents]='go rpmbuild trivy' [browser]=npm [lints]=shellcheck)
+declare -A optional=([documents]='go rpmbuild trivy' [lints]=shellcheck)
 default_steps=(format tests etcd failpoints end-to-end documents browser sign-on notifications python lints deny)
 
 mode=

@@ -8,7 +8,6 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-from axe_core_python.base import AXE_SCRIPT  # type: ignore[import-untyped]
 from selenium.common.exceptions import StaleElementReferenceException, TimeoutException
 from selenium.webdriver import Chrome, ChromeOptions, ChromeService
 from selenium.webdriver.common.by import By
@@ -16,6 +15,7 @@ from selenium.webdriver.common.keys import Keys
 from selenium.webdriver.remote.webelement import WebElement
 from selenium.webdriver.support.wait import WebDriverWait
 
+AXE_SCRIPT = Path(os.environ["AXE_SCRIPT"]).read_text()
 PATIENCE_S = 60
 FLAGS = [
     "--headless=new",
