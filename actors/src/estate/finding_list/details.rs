@@ -185,6 +185,22 @@ impl Details {
         }
     }
 
+    /// Returns the images that are built on `base`.
+    pub(super) fn built_on(&self, base: u32, is_direct: bool) -> Numbers {
+        let mut found = Numbers::new();
+        let mut parents = vec![base];
+
+        while let Some(parent) = parents.pop() {
+            // Images can declare each other as their base.
+            for child in self.children.get(&parent).into_iter().flatten() {
+                if child != base && found.insert(child) && !is_direct {
+                    parents.push(child);
+                }
+            }
+        }
+        found
+    }
+
     /// Returns the base images of these assets.
     pub(super) fn bases_of(&self, assets: &Numbers) -> Numbers {
         let used = self.children.iter().filter(|(_, children)| !children.is_disjoint(assets));

@@ -50,8 +50,10 @@ pub struct AssetFilter {
     pub repository: Option<String>,
     /// See [`super::Asset::id`]. The assets need not be current. Empty matches all.
     pub ids: Vec<String>,
-    /// Restricts the result to the images that are built on this image.
+    /// Restricts the result to the images that are built on this image, also through other images.
     pub base: Option<Digest>,
+    /// Requires `base` to be the direct base.
+    pub is_base_direct: bool,
     /// Excludes the findings that this image also has, in any version of the package.
     pub absent_from: Option<Digest>,
 }
@@ -102,8 +104,9 @@ impl AssetFilter {
             assets = cache.exposures.select(&assets, exposure);
         }
         if let Some(base) = &self.base {
-            let children = cache.table.number(base).and_then(|it| cache.details.children.get(&it));
-            assets = children.map_or_else(Numbers::new, |children| assets & children);
+            let base = cache.table.number(base);
+            let built = base.map(|base| cache.details.built_on(base, self.is_base_direct));
+            assets &= built.unwrap_or_default();
         }
         match &self.label {
             Some(label) => {

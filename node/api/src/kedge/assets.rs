@@ -53,7 +53,7 @@ pub struct ListAssetsQuery {
     #[serde(default, deserialize_with = "list")]
     #[cfg_attr(test, param(value_type = Option<String>))]
     pub team: Vec<String>,
-    /// Return only images that are built on the image with this digest.
+    /// Return only images that are built on the image with this digest, also through other images.
     pub base: Option<String>,
     /// A distribution, with a release (`debian:12`) or without (`debian`).
     pub distro: Option<String>,

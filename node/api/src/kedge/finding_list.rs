@@ -110,7 +110,8 @@ pub struct ListFindingsQuery {
     pub repository: Option<String>,
     /// Comma-separated IDs of assets, current or not: image digests, or UUIDs of sources and SBOMs.
     pub asset: Option<String>,
-    /// Return only images that are built on the image with this digest.
+    /// Return only images that are built on the image with this digest. With `origin=base`, it must
+    /// be their direct base.
     pub base: Option<String>,
     /// Return only findings that the image with this digest has in no version of the package.
     pub absent_from: Option<String>,

@@ -261,6 +261,20 @@ async fn upgrades_rank_by_risk_and_base_images_count_their_lists() {
 }
 
 #[tokio::test]
+async fn the_base_filter_follows_images_that_are_built_on_each_other() {
+    let fixture = Fixture::start().await;
+    let base = fixture.add_image("base/debian", &python_image(&[DJANGO])).await;
+    let child = fixture.add_image("base/python", &python_image(&[DJANGO, REQUESTS])).await;
+    fixture.add_image("shop/web", &python_image(&[DJANGO, REQUESTS, FLASK])).await;
+
+    let all = fixture.list(&format!("base={base}&group=asset")).await;
+    assert_eq!(column(&all, "/asset/id").len(), 2);
+
+    let inherited = fixture.list(&format!("base={base}&origin=base&group=asset")).await;
+    assert_eq!(column(&inherited, "/asset/id"), [child]);
+}
+
+#[tokio::test]
 async fn a_finding_is_fixed_when_it_leaves_the_repository() {
     let fixture = Fixture::start().await;
     let old = fixture.add_image("shop/web", &python_image(&[DJANGO, FLASK])).await;

@@ -137,6 +137,8 @@ impl Reader {
         }
         let (assets, [cluster, namespace, application]) = (&mut query.assets, places);
         assets.needs_details = query.findings.origin.is_some() || assets.base.is_some();
+        // The rows of base images count an inherited finding only for the direct base.
+        assets.is_base_direct = query.findings.origin == Some(Origin::Base);
         assets.include_older |= query.findings.states.contains(&State::Fixed);
         let has_location = cluster.is_some() || namespace.is_some();
         if has_location || assets.running.is_some() || assets.exposure.is_some() {
