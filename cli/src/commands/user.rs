@@ -232,6 +232,9 @@ async fn list(session: &Session, client: &Client, args: &ListArgs) -> Result<(),
 fn roles(user: &User) -> String {
     let mut roles: Vec<String> =
         user.unified_roles.iter().map(|r| format!("{}@{}", r.role_name, r.domain_name)).collect();
+    let in_teams = user.kedge_team_roles.iter();
+    roles.extend(in_teams.map(|held| format!("{}@{}/{}", held.role, held.account, held.team)));
+
     // An SSO user in this account has every permission without holding a role.
     if user.account_name == ADMIN_ACCOUNT && user.idp_name.is_some() {
         roles.insert(0, "administrator".to_owned());

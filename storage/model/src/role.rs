@@ -8,6 +8,7 @@ use crate::command::Needs;
 use crate::command::entities::Rules;
 use crate::own_role::AnyRole;
 use crate::permission::Permission;
+use crate::team_role::TeamRole;
 use crate::tokens::AccountName;
 use kedge_artifact::time::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -96,6 +97,7 @@ pub struct Profile {
     pub user: User,
     /// All roles, in one account or in all.
     pub held: Vec<HeldRole>,
+    pub team_roles: Vec<TeamRole>,
     pub provider: Option<String>,
     pub is_administrator: bool,
 }

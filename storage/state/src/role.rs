@@ -80,11 +80,22 @@ pub fn show(
     account: Option<&AccountName>,
     now: Timestamp,
 ) -> std::result::Result<Vec<Profile>, StateError> {
+    let accounts = match account {
+        Some(account) => vec![account.clone()],
+        None => crate::account::list(view)?.into_iter().map(|row| row.name).collect(),
+    };
+
     let profile = |user: User| {
+        let mut team_roles = Vec::new();
+        for account in &accounts {
+            let grants = team_role::held(view, &user.name, account, now)?;
+            team_roles.extend(grants.into_iter().map(|grant| grant.of));
+        }
+
         let held = of_user(view, &user, account, now)?;
         let provider = provider::of_user(view, &user.name)?.map(|external| external.provider);
         let is_administrator = limited_user::is_administrator(view, &user)?;
-        Ok(Profile { user, held, provider, is_administrator })
+        Ok(Profile { user, held, team_roles, provider, is_administrator })
     };
     users.into_iter().map(profile).collect()
 }

@@ -134,6 +134,18 @@ pub struct User {
     /// True for a user of the account `admin` who is not an administrator. Otherwise omitted.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub kedge_limited: bool,
+    /// The roles that are limited to a team's assets. Omitted if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub kedge_team_roles: Vec<UserTeamRole>,
+}
+
+/// A role that a user holds in a team, directly or through a user group.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
+pub struct UserTeamRole {
+    pub role: String,
+    pub team: String,
+    pub account: String,
 }
 
 /// A role that a user holds.

@@ -9,11 +9,12 @@ pub(super) mod kedge;
 use crate::Context;
 use crate::error::AppError;
 use crate::identity::Identity;
-use kedge_api::anchore::users::{GrantType, UnifiedRole, User, UserKind};
+use kedge_api::anchore::users::{GrantType, UnifiedRole, User, UserKind, UserTeamRole};
 use kedge_model::account::{self as model, NO_PASSWORD};
 use kedge_model::command::{Command, Response};
 use kedge_model::rejection::{Rejection, RejectionCode};
 use kedge_model::role::{HeldRole, Profile, RoleOrigin};
+use kedge_model::team_role::TeamRole;
 use kedge_model::tokens::AccountName;
 use kedge_state::user;
 
@@ -66,7 +67,11 @@ fn role_to_api(held: HeldRole) -> UnifiedRole {
     }
 }
 
-fn to_api(Profile { user: row, held, provider, is_administrator }: Profile) -> User {
+fn team_role_to_api(TeamRole { account, team, role, .. }: TeamRole) -> UserTeamRole {
+    UserTeamRole { role, team, account: account.0 }
+}
+
+fn to_api(Profile { user: row, held, team_roles, provider, is_administrator }: Profile) -> User {
     let kedge_limited = row.account.is_admin() && !is_administrator;
     let with_password = has_password(&row);
     User {
@@ -80,5 +85,6 @@ fn to_api(Profile { user: row, held, provider, is_administrator }: Profile) -> U
         password_last_updated: with_password.then_some(row.password_updated_at),
         unified_roles: held.into_iter().map(role_to_api).collect(),
         kedge_limited,
+        kedge_team_roles: team_roles.into_iter().map(team_role_to_api).collect(),
     }
 }
