@@ -41,9 +41,9 @@ def inventory(registry: str, running: Sequence[int]) -> dict[str, Any]:
             containers.append({"id": name, "name": "app", "pod_uid": name, **reference})
 
     routings: dict[str, Any] = {team(number): {"unreadable_kinds": [], "routes": []} for number in range(TEAMS)}
-    for pod, container in list(zip(pods, containers))[::EXPOSED_STRIDE * REPLICAS]:
+    for pod, container in list(zip(pods, containers, strict=True))[::EXPOSED_STRIDE * REPLICAS]:
         route = {"exposure": "exposed", "description": "Ingress", "pod_uids": [pod["uid"]], "images": [container["image_tag"]]}
-        routings[pod["namespace_uid"]]["routes"].append(route | {"class": ""})
+        routings[str(pod["namespace_uid"])]["routes"].append(route | {"class": ""})
 
     return {
         "cluster_name": CLUSTER,
