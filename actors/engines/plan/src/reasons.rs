@@ -86,7 +86,7 @@ const SENTENCES: [(&str, &str, &str, &str); 16] = [
     (
         "vulnerabilities",
         "stale_feed_data",
-        "The vulnerability data is out of date.",
+        "The vulnerability data is missing or out of date.",
         "Update the feeds.",
     ),
     (

@@ -212,7 +212,9 @@ fn find_artifact(
             let target =
                 cx.handle().read(|view| state::resolve_artifact(view, &version.account, &tag))?;
             let ArtifactTarget::Image(image) = target else {
-                return Err(not_found(&format!("image {text}")));
+                let message =
+                    format!("image {text} not found; include its registry, or add the image first");
+                return Err(Rejection::new(RejectionCode::ApplicationNotFound, message).into());
             };
             image_artifact(cx, version, image.digest, text)?
         }

@@ -118,7 +118,7 @@ async fn a_refused_pod_and_a_base_image_link_to_the_image() {
     let events = "/v2/events?event_type=user.admission.blocked";
     node.admin.until(events, |page| page["item_count"] == 1).await;
 
-    let workloads = node.admin.get("/console/workloads").await;
+    let workloads = node.admin.get("/console/workloads?verdict=stop").await;
     assert_eq!(link_to(&workloads, "/console/images/"), page_of(&image));
 }
 
@@ -147,4 +147,19 @@ async fn doctor_names_a_followed_tag_that_cannot_be_checked() {
     node.admin.put(&path, &json!({"active": true})).await.ok();
 
     node.admin.until(DOCTOR, |found| found.to_string().contains("shop/web in admin")).await;
+}
+
+#[tokio::test]
+async fn the_list_of_users_shows_a_role_in_a_team() {
+    let node = TestNode::start().await;
+    let user =
+        json!({"username": "pam", "password": "a long enough password", "role": "read-only"});
+    node.admin.post("/kedge/v1/accounts/admin/users", &user).await;
+    let rules = json!({"rules": [{"team": "shop", "repository": "shop/*"}]});
+    node.admin.put("/kedge/v1/team-rules", &rules).await;
+    let member = json!({"username": "pam", "role": "read-write"});
+    node.admin.post("/kedge/v1/teams/shop/members", &member).await;
+
+    let page = node.admin.get("/console/access").await.text;
+    assert!(page.contains("read-only in admin, read-write in team shop"), "{page}");
 }

@@ -76,7 +76,10 @@ pub(super) async fn add(client: &Client, digest: &str) -> Result<(), PageError> 
     let body = ImageAnalysisReferences(vec![digest.to_owned()]);
     let results = client.call(ArchiveImageAnalysis { body }).await?;
     match results.into_iter().find(|result| result.status == ArchiveAddStatus::Error) {
-        Some(result) => Err(PageError::new(StatusCode::CONFLICT, result.detail)),
+        Some(result) => {
+            let message = format!("The image was not archived: {}", result.detail);
+            Err(PageError::new(StatusCode::CONFLICT, message))
+        }
         None => Ok(()),
     }
 }

@@ -27,7 +27,8 @@ use kedge_model::rejection::{Rejection, RejectionCode};
 use kedge_state::row::StateError;
 use kedge_state::{archive, image, tag};
 
-const RUNNING_REFUSAL: &str = "the image is running, and archived images are no longer checked";
+const RUNNING_REFUSAL: &str = "the image is running, and archived images are no longer checked; \
+                               archive it after its workloads have stopped";
 
 pub(crate) fn handlers() -> Handlers<Operations> {
     Handlers::new()
