@@ -94,11 +94,12 @@ kubectl create namespace kedge >/dev/null
 kubectl label namespace kedge pod-security.kubernetes.io/{enforce,warn}=restricted >/dev/null
 # Never for real: the server would call a webhook.
 try() { kubectl apply --dry-run=server --validate=strict --warnings-as-errors --namespace kedge --filename "$1" >/dev/null; }
-# The server takes the objects, and the pods that controllers would make of them.
+# The server takes the objects, and the pods that controllers would make of them. The default service account is set
+# here, because the admission plugin that would set it is disabled.
 takes() { # FILE
   try "$1"
   objects <"$1" | jq '.[].spec | select(.template) | [.volumeClaimTemplates[]?.metadata.name] as $claims | .template
-    | .apiVersion = "v1" | .kind = "Pod" | .metadata.name = "trial"
+    | .apiVersion = "v1" | .kind = "Pod" | .metadata.name = "trial" | .spec.serviceAccountName //= "default"
     | .spec.volumes += [$claims[] | {name: ., persistentVolumeClaim: {claimName: .}}]' >"$work/pod.json"
   try "$work/pod.json"
 }
