@@ -119,7 +119,13 @@ class Operations:
     def assert_intact(self) -> None:
         self.traffic.assert_writes_are_stored()
         assert "libkedge-demo1" in self.cluster.run(f"kedgectl image content {BLOCKED} --type os")
-        self.cluster.run("kedgectl system backups run")
+        until(self.try_backup, "the end of the scheduled backup")
+
+    def try_backup(self) -> bool:
+        """Returns False while the scheduled backup runs, because a node makes one backup at a time."""
+        done = self.cluster.attempt("kedgectl system backups run")
+        assert done.returncode == 0 or "[backup_running]" in done.stderr, done.stderr
+        return done.returncode == 0
 
     def scale(self, counts: list[int]) -> None:
         first_process = self.kubelet.process("kedge-0")
