@@ -49,7 +49,12 @@ pub(super) async fn run(session: &Session, args: OneTimeScanArgs) -> Result<Exit
         target::open(session.ui, located, &import::flags(args.platform.as_slice())?).await?;
     let sbom = kedge_sbom::native::to_bytes(&content.sbom);
     let body = [&b"{\"sbom\":"[..], &sbom[..], &b"}"[..]].concat();
-    let query = ScanQuery { policy_id, tag: args.image.clone(), extended_support: None };
+    let query = ScanQuery {
+        policy_id,
+        tag: args.image.clone(),
+        extended_support: None,
+        kedge_allow_incomplete: args.accepted.query_parameter(),
+    };
     let response = client.upload(StatelessScan { query }, "application/json", body.into()).await?;
     write(session, &args, &response)?;
     let result = verdict::latest(&response.policy_scan)?;

@@ -41,7 +41,7 @@ pub struct CheckQuery {
     pub interactive: Option<bool>,
     /// Digest of the base image to compare with.
     pub base_digest: Option<String>,
-    /// Before the first feed sync has finished, return the policy's own verdict instead of `stop`.
+    /// If feeds or other evidence are missing, return the policy's own verdict instead of `stop`.
     /// Intended for clients that check `kedge_not_checked`.
     #[serde(default, deserialize_with = "flag")]
     pub kedge_allow_incomplete: Option<bool>,

@@ -37,6 +37,10 @@ pub struct ScanQuery {
     /// packages if omitted.
     #[serde(default, deserialize_with = "flag")]
     pub extended_support: Option<bool>,
+    /// If feeds or other evidence are missing, return the policy's own verdict instead of `stop`.
+    /// Intended for clients that check `kedge_not_checked`.
+    #[serde(default, deserialize_with = "flag")]
+    pub kedge_allow_incomplete: Option<bool>,
 }
 
 /// Query of `POST /v2/vulnerability-scan`.

@@ -173,7 +173,7 @@ fn lenient_flag<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<boo
 pub struct CheckSourceQuery {
     /// Policy to evaluate (default: the active policy).
     pub policy_id: Option<String>,
-    /// Before the first feed sync has finished, return the policy's own verdict instead of `stop`.
+    /// If feeds or other evidence are missing, return the policy's own verdict instead of `stop`.
     /// Intended for clients that check `kedge_not_checked`.
     #[serde(default, deserialize_with = "flag")]
     pub kedge_allow_incomplete: Option<bool>,

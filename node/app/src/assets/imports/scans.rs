@@ -131,12 +131,12 @@ async fn stateless_scan(
     mut request: Request,
     StatelessScan { query }: StatelessScan,
 ) -> Result<Serialized<ScanResponse>, AppError> {
-    let ScanQuery { policy_id, tag, extended_support } = query;
+    let ScanQuery { policy_id, tag, extended_support, kedge_allow_incomplete } = query;
     let caller = &request.take_caller()?;
     let upload = receive_upload(cx, caller, Permission::GetImageEvaluation, request).await?;
     // The budget is held until the response is serialized.
     let memory = checks::verdict_memory(cx);
-    let feeds = RequiredFeeds::read(cx, None).await?;
+    let feeds = RequiredFeeds::read(cx, kedge_allow_incomplete).await?;
     cx.allow(caller, Permission::GetImageEvaluation)?;
     let tag = full_tag(&tag)?;
     let policy_id = checks::resolve_policy_id(cx, caller, policy_id.as_deref()).await?;
