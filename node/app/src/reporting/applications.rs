@@ -115,6 +115,11 @@ fn not_found(subject: &str) -> AppError {
     Rejection::new(RejectionCode::ApplicationNotFound, format!("{subject} not found")).into()
 }
 
+fn tag_not_found(tag: &str) -> AppError {
+    let message = format!("image {tag} not found; include its registry, or add the image first");
+    Rejection::new(RejectionCode::ApplicationNotFound, message).into()
+}
+
 /// Returns an application's versions, newest first.
 fn list_versions(cx: &Context, application: &Application) -> Result<Vec<Version>, AppError> {
     let Application { account, id, .. } = application;
@@ -211,11 +216,7 @@ fn find_artifact(
             let tag = find_artifact(cx, version, &ArtifactName::Tag(text.clone()))?;
             let target =
                 cx.handle().read(|view| state::resolve_artifact(view, &version.account, &tag))?;
-            let ArtifactTarget::Image(image) = target else {
-                let message =
-                    format!("image {text} not found; include its registry, or add the image first");
-                return Err(Rejection::new(RejectionCode::ApplicationNotFound, message).into());
-            };
+            let ArtifactTarget::Image(image) = target else { return Err(tag_not_found(text)) };
             image_artifact(cx, version, image.digest, text)?
         }
         ArtifactName::Image(text) => {
@@ -235,13 +236,11 @@ fn find_artifact(
         ArtifactName::Source(id) => Artifact::Source(id.clone()),
     };
     match cx.handle().read(|view| state::resolve_artifact(view, &version.account, &artifact))? {
-        ArtifactTarget::Missing => {
-            let text = match name {
-                ArtifactName::Image(name) | ArtifactName::Tag(name) => format!("image {name}"),
-                ArtifactName::Source(id) => format!("source repository {id}"),
-            };
-            Err(not_found(&text))
-        }
+        ArtifactTarget::Missing => Err(match name {
+            ArtifactName::Image(name) => not_found(&format!("image {name}")),
+            ArtifactName::Tag(name) => tag_not_found(name),
+            ArtifactName::Source(id) => not_found(&format!("source repository {id}")),
+        }),
         ArtifactTarget::Image(_) | ArtifactTarget::Source(_) => Ok(artifact),
     }
 }

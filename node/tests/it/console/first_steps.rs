@@ -120,6 +120,60 @@ async fn a_refused_pod_and_a_base_image_link_to_the_image() {
 
     let workloads = node.admin.get("/console/workloads?verdict=stop").await;
     assert_eq!(link_to(&workloads, "/console/images/"), page_of(&image));
+
+    let filtered = node.admin.get("/console/workloads?exposure=exposed").await.text;
+    assert!(filtered.contains("No workloads match these filters"), "{filtered}");
+}
+
+#[tokio::test]
+async fn a_policy_finding_leads_to_an_allowlist_whose_count_is_unknown() {
+    let node = TestNode::start().await;
+    let registry = FakeRegistry::open().await;
+    node.admin.post("/v2/registries", &json!({"registry": registry.host()})).await;
+    node.sync_feeds().await;
+    let image = node.analyze(&registry.push("shop/web", "1", &debian())).await;
+
+    let params = json!([{"name": "name", "value": "absent"}]);
+    let rule = json!({"id": "r", "gate": "packages", "trigger": "required_package", "action": "STOP", "params": params});
+    let item = json!({"id": "i", "gate": "licenses", "trigger_id": "GPL-2.0-only+busybox"});
+    let document = json!({
+        "id": "p", "name": "p", "version": "2",
+        "rule_sets": [{"id": "s", "name": "s", "version": "2", "artifact_type": "image", "rules": [rule]}],
+        "allowlists": [{"id": "a", "name": "a", "version": "2", "items": [item]}],
+        "mappings": [{
+            "id": "m", "name": "m", "registry": "*", "repository": "*",
+            "image": {"type": "tag", "value": "*"}, "rule_set_ids": ["s"], "allowlist_ids": ["a"],
+        }],
+    });
+    let mut record = node.admin.post("/v2/policies", &document).await.ok();
+    record["active"] = json!(true);
+    node.admin.put("/v2/policies/p", &record).await.ok();
+
+    let digest = image["image_digest"].as_str().unwrap();
+    let check = format!("/v2/images/{digest}/check?detail=true&tag={digest}");
+    let check = node.admin.get(&check).await.ok();
+    let id = check["evaluations"][0]["details"]["findings"][0]["trigger_id"].as_str().unwrap();
+
+    let page = node.admin.get(&format!("/console/images/{digest}/policy")).await;
+    assert!(page.text.contains(&format!("Trigger ID: <code>{id}</code>")), "{}", page.text);
+    assert_eq!(link_to(&page, "/console/policies/p?"), "/console/policies/p?view=allowlists");
+
+    let waivers = node.admin.get("/kedge/v1/waivers").await.ok();
+    assert_eq!(waivers["waivers"][0]["subject"], "licenses: GPL-2.0-only+busybox");
+    assert!(waivers["waivers"][0]["finding_count"].is_null(), "{waivers}");
+}
+
+#[tokio::test]
+async fn a_release_asks_for_the_registry_of_an_unknown_tag() {
+    let node = TestNode::start().await;
+    let application = node.admin.post("/v2/applications", &json!({"name": "shop"})).await.ok();
+    let versions =
+        format!("applications/{}/versions", application["application_id"].as_str().unwrap());
+    node.admin.post(&format!("/v2/{versions}"), &json!({"version_name": "1"})).await.ok();
+
+    let members = json!({"images": ["shop/web:1"]});
+    let refused = node.admin.post(&format!("/kedge/v1/{versions}/1/artifacts"), &members).await;
+    assert!(refused.text.contains("not found; include its registry"), "{}", refused.text);
 }
 
 #[tokio::test]

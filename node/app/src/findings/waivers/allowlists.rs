@@ -74,6 +74,7 @@ fn of_item(
     row.set_expiry(expiry.map(|text| text.parse().unwrap_or(updated_at)), now);
 
     let gate = Some(&item.gate).filter(|gate| !gate.eq_ignore_ascii_case("vulnerabilities"));
+    row.is_countable = gate.is_none();
     row.waiver.subject =
         gate.map_or_else(|| item.trigger_id.clone(), |it| format!("{it}: {}", item.trigger_id));
     row.waiver.scope = format!("allowlist {} of policy {}", list.name, document.name);

@@ -41,7 +41,7 @@ pub(super) async fn add(
 
     let allowlisted = allowlisted(cx, caller, rows, &query).await?;
     let deadline = Instant::now() + CORRECTION_COUNTS_TIMEOUT;
-    for row in rows {
+    for row in rows.iter_mut().filter(|row| row.is_countable) {
         let count = match (&row.source, row.waiver.status) {
             (Source::Correction(it), _) => {
                 estate.corrected_findings(account, query.assets.clone(), it, deadline).await?

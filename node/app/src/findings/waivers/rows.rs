@@ -35,6 +35,8 @@ pub(super) struct Row {
     pub(super) id: WaiverId,
     pub(super) waiver: Waiver,
     pub(super) source: Source,
+    /// False if the waiver hides findings that are not in the findings list, such as licenses.
+    pub(super) is_countable: bool,
 }
 
 /// The stored form of the waivers whose row is not enough to count or change them.
@@ -80,7 +82,7 @@ impl Row {
             request: None,
             review: None,
         };
-        Self { id, waiver, source: Source::Other }
+        Self { id, waiver, source: Source::Other, is_countable: true }
     }
 
     pub(super) fn set_expiry(&mut self, expires_at: Option<Timestamp>, now: Timestamp) {
@@ -291,7 +293,7 @@ fn of_decision(decision: Decision, now: Timestamp) -> Option<Row> {
         request,
         ..row.waiver
     };
-    Some(Row { id: row.id, waiver, source: Source::Decision(Box::new(decision)) })
+    Some(Row { waiver, source: Source::Decision(Box::new(decision)), ..row })
 }
 
 fn in_package(vulnerability: &str, package: &str) -> String {
