@@ -70,8 +70,9 @@ ${1:-}
 [work.registries.addresses]
 $(printf "%s = \"$mocks\"\n" aws_{ecr,sts,metadata,containers} azure_{login,metadata} google_metadata)
 TOML
+  # The node may use the instance's role, because its metadata service is one of the mocks.
   KEDGE_BASE_URL=https://kedge.example.com await_node node.log \
-    env ${NODE_UNSET:+-u "$NODE_UNSET"} kedge up --data-dir data --config kedge.toml
+    env -u AWS_EC2_METADATA_DISABLED ${NODE_UNSET:+-u "$NODE_UNSET"} kedge up --data-dir data --config kedge.toml
   running+=("$node_pid")
   kedgectl login https://kedge.example.com --username admin --password-stdin <<<"$KEDGE_ADMIN_PASSWORD"
 }
