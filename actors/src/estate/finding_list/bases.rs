@@ -44,6 +44,8 @@ pub struct NewerBase {
     pub risk_removed: u64,
     /// Number of this image's findings that the current base does not have.
     pub introduced_count: u64,
+    /// Whether a gap may hide findings that the image still has.
+    pub is_estimate: bool,
 }
 
 /// The candidates that come from one base image, each with its number of findings.
@@ -227,6 +229,7 @@ fn choose(
             removed: tally(&removed),
             risk_removed: risk(&removed),
             introduced_count: introduced.map(|it| it.count_in(&own)).sum(),
+            is_estimate: table.has_new_gap(true, *number, Some(base)),
         })
     })
 }

@@ -80,7 +80,8 @@ fn describe_base(row: &BaseImageRow) -> String {
                 0 => String::new(),
                 count => format!(" and adds {count} to each image"),
             };
-            format!("A rebuild on {} removes {}{added}.", newer.name, newer.removed_count)
+            let removes = if newer.estimate { "may remove" } else { "removes" };
+            format!("A rebuild on {} {removes} {}{added}.", newer.name, newer.removed_count)
         },
     );
     format!("Base image {name}: {findings} in {images}{teams}. {advice}")

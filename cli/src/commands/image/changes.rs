@@ -65,6 +65,11 @@ pub(crate) async fn run(session: &Session, args: ChangesArgs) -> Result<Exit, Fa
         column("TO", |row| row.to.as_str().into()),
     ];
     args.output.list(session.out, "ImageChangeList", &rows, &columns)?;
+
+    for gap in found.new_gaps {
+        let text = format!("findings that are gone may not be fixed; not checked: {}", gap.message);
+        session.ui.warn(&text);
+    }
     if rows.is_empty() {
         session.ui.note("no differences in packages or findings");
     }

@@ -1,5 +1,6 @@
 //! Differences between two images.
 
+use crate::kedge::findings::NotChecked;
 use crate::routes::Access::InAccount;
 use crate::routes::ApiFamily;
 use kedge_artifact::digest::Digest;
@@ -39,6 +40,9 @@ pub struct ImageChanges {
     pub new_findings: Vec<FindingChange>,
     /// Findings only in the `from` image, most severe first.
     pub gone_findings: Vec<FindingChange>,
+    /// Gaps that only this image has. If there are any, a finding that is gone may not be fixed.
+    #[serde(default)]
+    pub new_gaps: Vec<NotChecked>,
 }
 
 /// A package that differs between the two images.

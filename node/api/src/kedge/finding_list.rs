@@ -332,6 +332,10 @@ pub struct NewerBaseImage {
     pub risk_removed: f64,
     /// Number of findings that each rebuilt image would gain.
     pub introduced_count: u64,
+    /// True if the removed findings may only be unreported: the image has another release that has
+    /// ended, or other unread files.
+    #[serde(default)]
+    pub estimate: bool,
 }
 
 /// Finding counts by state.

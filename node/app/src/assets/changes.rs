@@ -8,8 +8,12 @@ use crate::{Context, blocking};
 use kedge_api::kedge::changes::{
     FindingChange, GetImageChanges, ImageChanges, ImageChangesQuery, Operations, PackageChange,
 };
+use kedge_api::kedge::findings::{NotChecked, convert};
 use kedge_artifact::finding::{Finding, Matches};
+use kedge_artifact::finding_identity::continuations;
+use kedge_artifact::not_checked::not_checked;
 use kedge_artifact::package::PackageKind;
+use kedge_artifact::problem::Problem;
 use kedge_artifact::sbom::Sbom;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -59,19 +63,37 @@ fn package_changes(before: &Sbom, after: &Sbom) -> Vec<PackageChange> {
     changes.collect()
 }
 
-/// Returns the findings in `own` that `other` does not have for any version of the same package.
-fn exclusive_findings(own: &Matches, other: &Matches) -> Vec<Finding> {
-    fn key(finding: &Finding) -> (PackageKind, &str, &str) {
-        (finding.package_kind, &finding.package_name, &finding.vulnerability)
-    }
-    let other_keys: BTreeSet<_> = other.findings.iter().map(key).collect();
-    let (mut seen, mut exclusive) = (BTreeSet::new(), Vec::new());
-    for finding in &own.findings {
-        if !other_keys.contains(&key(finding)) && seen.insert(key(finding)) {
-            exclusive.push(finding.clone());
+/// Returns the findings that are not at one of the `continued` positions, each once for a package name.
+fn exclusive_findings(findings: &[Finding], continued: &BTreeSet<usize>) -> Vec<FindingChange> {
+    let mut seen = BTreeSet::new();
+    let mut exclusive = Vec::new();
+
+    for (position, finding) in findings.iter().enumerate() {
+        let key = (finding.package_kind, &finding.package_name, &finding.vulnerability);
+        if !continued.contains(&position) && seen.insert(key) {
+            exclusive.push(finding_change(finding.clone()));
         }
     }
     exclusive
+}
+
+/// Returns the new findings, and those that are gone. A finding that is only suppressed is not gone.
+fn finding_changes(before: &Matches, after: &Matches) -> (Vec<FindingChange>, Vec<FindingChange>) {
+    let suppressed = after.suppressed.iter().map(|suppressed| &suppressed.finding);
+    let earlier: Vec<_> = before.findings.iter().map(|finding| finding.identity()).collect();
+    let present = after.findings.iter().chain(suppressed);
+    let later: Vec<_> = present.map(|finding| finding.identity()).collect();
+
+    let (remaining, known) = continuations(&earlier, &later).into_iter().unzip();
+    (exclusive_findings(&after.findings, &known), exclusive_findings(&before.findings, &remaining))
+}
+
+/// Returns the gaps that can hide an earlier finding. A gap that both images have did not hide it.
+fn new_gaps(before: &[Problem], after: &[Problem]) -> Vec<NotChecked> {
+    let known: BTreeSet<_> = before.iter().map(|gap| (&gap.code, &gap.place)).collect();
+    let new = after.iter().filter(|gap| !known.contains(&(&gap.code, &gap.place)));
+
+    convert::not_checked(&not_checked(new))
 }
 
 fn finding_change(finding: Finding) -> FindingChange {
@@ -95,17 +117,17 @@ async fn get_image_changes(
     let ImageChangesQuery { from } = query;
     let (before, old) = vulnerabilities::findings(cx, caller, &from).await?;
     let (after, new) = vulnerabilities::findings(cx, caller, &digest).await?;
-    let (image_digest, from) = (after.image.digest, before.image.digest);
-    let (packages, added, removed) = blocking(move || {
-        let packages = package_changes(&before.sbom, &after.sbom);
-        (packages, exclusive_findings(&new, &old), exclusive_findings(&old, &new))
+
+    blocking(move || {
+        let (new_findings, gone_findings) = finding_changes(&old, &new);
+        ImageChanges {
+            image_digest: after.image.digest,
+            from: before.image.digest.to_string(),
+            packages: package_changes(&before.sbom, &after.sbom),
+            new_findings,
+            gone_findings,
+            new_gaps: new_gaps(&old.gaps(&before.sbom), &new.gaps(&after.sbom)),
+        }
     })
-    .await?;
-    Ok(ImageChanges {
-        image_digest,
-        from: from.to_string(),
-        packages,
-        new_findings: added.into_iter().map(finding_change).collect(),
-        gone_findings: removed.into_iter().map(finding_change).collect(),
-    })
+    .await
 }

@@ -135,6 +135,7 @@ fn to_base(row: &BaseRow, has_kev_data: bool) -> api::BaseImageRow {
         removed: to_finding_counts(&newer.removed, has_kev_data),
         risk_removed: to_risk(newer.risk_removed),
         introduced_count: newer.introduced_count,
+        estimate: newer.is_estimate,
     };
     api::BaseImageRow {
         digest: row.base.id(),

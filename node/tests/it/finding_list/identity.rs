@@ -110,8 +110,37 @@ impl Fixture {
         github.comments().remove(0)
     }
 
+    async fn changes(&self, from: &str, to: &str) -> Value {
+        get(&self.node.admin, &format!("/kedge/v1/images/{to}/changes?from={from}")).await
+    }
+
+    async fn changes_page(&self, from: &str, to: &str) -> String {
+        self.node.admin.get(&format!("/console/images/{to}/changes?from={from}")).await.text
+    }
+
     async fn fixed_this_week(&self) -> Value {
         get(&self.node.admin, "/kedge/v1/weekly-report").await["changes"]["fixed"].clone()
+    }
+
+    /// Adds data for Debian 9 and 10, which have both ended.
+    async fn add_ended_releases(&self) {
+        let path = self.node.path("mirror/security-tracker.debian.org/tracker/data/json");
+        let mut tracker: Value = serde_json::from_slice(&std::fs::read(&path).unwrap()).unwrap();
+
+        let open = json!({"status": "open", "urgency": "low", "repositories": {}});
+        tracker["tar"] = json!({"CVE-2030-0900": {"releases": {"stretch": open, "buster": open}}});
+        std::fs::write(path, tracker.to_string()).unwrap();
+
+        let releases = json!([
+            {"name": "9", "releaseDate": "2017-06-17", "isEol": true, "eolFrom": "2022-07-01"},
+            {"name": "10", "releaseDate": "2019-07-06", "isEol": true, "eolFrom": "2024-06-30"},
+        ]);
+        let products = json!({"result": [{"name": "debian", "releases": releases}]});
+        let directory = self.node.path("mirror/endoflife.date/api/v1/products");
+        std::fs::create_dir_all(&directory).unwrap();
+        std::fs::write(directory.join("full"), products.to_string()).unwrap();
+
+        self.node.sync_feeds().await;
     }
 
     async fn edit_django_advisory(&self, field: &str, value: Value) {
@@ -236,6 +265,74 @@ async fn a_successor_without_data_for_its_distribution_fixes_nothing() {
     assert_eq!(fixture.list("state=fixed").await["finding_count"], 0);
     assert!(fixture.ticket_findings().await.is_partial);
     assert_eq!(fixture.fixed_this_week().await, 0);
+}
+
+#[tokio::test]
+async fn a_comparison_follows_a_renamed_package() {
+    let fixture = Fixture::start().await;
+    let old = fixture.add_openssl(DEBIAN_12, &["libssl3"]).await;
+    let new = fixture.add_openssl(DEBIAN_12, &["libssl3t64"]).await;
+
+    let changes = fixture.changes(&old, &new).await;
+    assert_eq!(changes["gone_findings"], json!([]));
+    assert_eq!(changes["new_findings"], json!([]));
+    assert!(fixture.changes_page(&old, &new).await.contains("Resolved findings"));
+}
+
+#[tokio::test]
+async fn a_comparison_does_not_list_an_accepted_finding_as_gone() {
+    let fixture = Fixture::start().await;
+    let old = fixture.add_openssl(DEBIAN_12, &["libssl3"]).await;
+    let new = fixture.add_openssl(DEBIAN_12, &["libssl3", "openssl"]).await;
+
+    let subject = json!({"vulnerability": CVE, "package": "pkg:deb/debian/libssl3", "image": new});
+    let exception = json!({"subject": subject, "reason": "unused", "owner": "ann",
+        "expires_at": "2999-01-31T00:00:00Z"});
+    post(&fixture.node.admin, "/kedge/v1/exceptions", &exception).await;
+
+    assert_eq!(fixture.changes(&old, &new).await["gone_findings"], json!([]));
+}
+
+#[tokio::test]
+async fn a_comparison_with_an_unchecked_image_resolves_nothing() {
+    let fixture = Fixture::start().await;
+    let old = fixture.add_openssl(DEBIAN_12, &["libssl3"]).await;
+    let new = fixture.add_openssl("ID=ubuntu\nVERSION_ID=\"24.04\"\n", &["libssl3t64"]).await;
+
+    let changes = fixture.changes(&old, &new).await;
+    assert_eq!(changes["gone_findings"][0]["vulnerability"], CVE);
+    assert_eq!(changes["new_gaps"][0]["code"], "advisory_data_missing");
+
+    let page = fixture.changes_page(&old, &new).await;
+    assert!(page.contains("No longer reported"), "{page}");
+    assert!(!page.contains("Resolved findings"), "{page}");
+}
+
+#[tokio::test]
+async fn a_rebuild_on_another_ended_release_is_an_estimate() {
+    let on_debian = |version: u8, packages: &[(&str, &str)]| {
+        let release = format!("ID=debian\nVERSION_ID=\"{version}\"\n");
+        let status = dpkg_status(&[("libssl1.1", "1.1.1-1", "openssl")]);
+        let files =
+            [("etc/os-release", release.as_bytes()), ("var/lib/dpkg/status", status.as_bytes())];
+
+        with_python(ImageBuilder::new().layer(&files), packages).build()
+    };
+
+    for (version, removes) in [(9, "Removes <a"), (10, "May remove <a")] {
+        let fixture = Fixture::start().await;
+        fixture.add_ended_releases().await;
+
+        fixture.add_image("base/python", &on_debian(9, &[DJANGO])).await;
+        fixture.add_image(REPOSITORY, &on_debian(9, &[DJANGO, REQUESTS])).await;
+        fixture.add_image("base/python", &on_debian(version, &[("six", "1.0")])).await;
+
+        let list = fixture.list("group=upgrade").await;
+        assert_eq!(list["base_images"][0]["newer"]["estimate"], version == 10, "{list}");
+
+        let page = fixture.node.admin.get("/console/findings?group=upgrade").await.text;
+        assert!(page.contains(removes), "{page}");
+    }
 }
 
 #[tokio::test]

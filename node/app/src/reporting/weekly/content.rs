@@ -231,8 +231,10 @@ fn rebuild(base: &BaseImageRow, newer: &NewerBaseImage) -> WeeklyItem {
     ];
     let old = base.name.split_once('/').map_or(base.name.as_str(), |(_, path)| path);
     let tag = newer.name.rsplit(':').next().unwrap_or_default();
+    let remark = if newer.estimate { " (estimate)" } else { "" };
+
     WeeklyItem {
-        title: format!("Upgrade base image {old} to {tag}"),
+        title: format!("Upgrade base image {old} to {tag}{remark}"),
         findings: linked(newer.removed_count, &filter),
         detail: reach(&newer.removed, base.image_count),
         teams: wording::teams(&base.teams),
