@@ -123,6 +123,17 @@ async fn a_refused_pod_and_a_base_image_link_to_the_image() {
 
     let filtered = node.admin.get("/console/workloads?exposure=exposed").await.text;
     assert!(filtered.contains("No workloads match these filters"), "{filtered}");
+
+    let filters = [
+        ("text=SHOP/web", true),
+        ("text=ledger", false),
+        ("namespace=other", false),
+        ("team=a", false),
+    ];
+    for (filter, is_shown) in filters {
+        let page = node.admin.get(&format!("/console/workloads?{filter}")).await.text;
+        assert_eq!(page.contains("Refused by admission"), is_shown, "{filter}");
+    }
 }
 
 #[tokio::test]

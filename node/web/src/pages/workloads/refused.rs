@@ -18,6 +18,26 @@ fn detail<'a>(event: &'a Event, name: &str) -> &'a str {
     event.details[name].as_str().unwrap_or_default()
 }
 
+/// Returns true if a refusal matches the page's filters. A webhook has the name of its cluster.
+/// Exposure, teams and findings are known only for running workloads.
+fn is_selected(visit: &Visit, event: &Event) -> bool {
+    let has_text = |text: &str| {
+        let places = [event.resource.id.as_str(), detail(event, "images"), &event.message];
+        places.iter().any(|place| place.to_lowercase().contains(&text.to_lowercase()))
+    };
+
+    let mut filters = visit.parameters().iter().filter(|(_, value)| !value.is_empty());
+    filters.all(|(name, value)| match name.as_str() {
+        "text" => has_text(value),
+        "cluster" => detail(event, "webhook") == value,
+        "namespace" => detail(event, "namespace") == value,
+        "asset" => detail(event, "digests").contains(value.as_str()),
+        "verdict" => value == "stop",
+        "exploited" | "exposure" | "team" => false,
+        _ => true,
+    })
+}
+
 /// Returns the latest refusal of each set of images in a namespace, newest first.
 pub(super) async fn rows(visit: &Visit) -> Result<Vec<Value>, PageError> {
     let query = ListEventsQuery {
@@ -33,6 +53,7 @@ pub(super) async fn rows(visit: &Visit) -> Result<Vec<Value>, PageError> {
     let mut seen = HashSet::new();
     let events = records.results.iter().map(|record| &record.event);
     let events: Vec<_> = events
+        .filter(|event| is_selected(visit, event))
         .filter(|it| seen.insert(["webhook", "namespace", "images"].map(|name| detail(it, name))))
         .take(ROWS_MAX)
         .collect();
