@@ -11,13 +11,13 @@ use futures::StreamExt;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::reference::Reference;
 use kedge_artifact::time::Timestamp;
-use kedge_model::alert::{Alert, Change, JoinSeries, PendingAlert, Series, SeriesId};
+use kedge_model::alert::{Alert, Change, Edit, JoinSeries, PendingAlert, Series, SeriesId};
 use kedge_model::evaluation::Action;
 use kedge_model::image::ImageTag;
 use kedge_model::limits::{IMAGE_TAGS_MAX, SERIES_CAUSES_MAX, SERIES_LEFT_MAX};
 use kedge_model::line;
 use kedge_model::tokens::AccountName;
-use kedge_state::alert::{is_settled, numbered, series};
+use kedge_state::alert::{is_settled, numbered, of_tag, series};
 use kedge_state::inventory::is_untagged;
 use kedge_state::row::StateError;
 use kedge_state::{build, evaluation, image, usage, verdict};
@@ -25,6 +25,9 @@ use kedge_storage::kv::View;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use tokio::sync::OnceCell;
+
+const OTHER_REPOSITORY: &str =
+    "the image came from another repository, and its successor gets a new alert";
 
 /// Minor versions share a line even if each is maintained, because one problem needs only one issue. So do
 /// the years of a calendar version.
@@ -57,6 +60,8 @@ impl SeriesIndex {
 
 /// Returns the number of alerts processed.
 pub(crate) async fn announce(services: &Services, account: &AccountName) -> Result<u64, Fault> {
+    replace_moved_alerts(services, account).await?;
+
     let handle = services.shared.handle.clone();
     let owner = account.clone();
     let now = services.shared.now();
@@ -82,6 +87,57 @@ pub(crate) async fn announce(services: &Services, account: &AccountName) -> Resu
         .map(|(repository, backlog)| process(services, account, &in_use, repository, backlog))
         .buffer_unordered(ANNOUNCED_AT_A_TIME);
     results.collect::<Vec<_>>().await.into_iter().sum()
+}
+
+/// The alert of an image with several names can move to another repository, but it stays in its series. A new
+/// alert takes over at the next build, whose causes would otherwise count as known in the first repository.
+async fn replace_moved_alerts(services: &Services, account: &AccountName) -> Result<(), Fault> {
+    let shared = &services.shared;
+    let handle = shared.handle.clone();
+    let owner = account.clone();
+    let moved = blocking(move || Ok(handle.read(|view| moved_alerts(view, &owner)))).await??;
+
+    for alert in moved {
+        if alert.closed.is_none() {
+            let edits = vec![Edit::Close(OTHER_REPOSITORY.to_owned())];
+            let close = Change::Update { account: account.clone(), id: alert.id(), edits };
+            shared.propose(close.into()).await?;
+        }
+
+        // After a failure at this point, the next run finds the closed alert.
+        if shared.handle.read(|view| awaits_replacement(view, &alert))? {
+            let raise = Change::Raise { account: account.clone(), ids: vec![alert.id()] };
+            shared.propose(raise.into()).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Returns the pending alerts that have moved out of the repository of their series.
+fn moved_alerts(view: &dyn View, account: &AccountName) -> Result<Vec<Alert>, StateError> {
+    let mut moved = Vec::new();
+    for pending in series::all_pending(view, account)? {
+        // A move does not update the pending copy.
+        if let Some(alert) = numbered(view, account, pending.alert.number)?
+            && has_moved(view, &alert)?
+        {
+            moved.push(alert);
+        }
+    }
+    Ok(moved)
+}
+
+fn has_moved(view: &dyn View, alert: &Alert) -> Result<bool, StateError> {
+    let series = series::of_alert(view, alert)?;
+    Ok(series.is_some_and(|series| series.id.repository != repository_part(&alert.tag)))
+}
+
+/// Returns true if kedge has closed the alert, and its tag has no newer one. A user's decision stands.
+fn awaits_replacement(view: &dyn View, alert: &Alert) -> Result<bool, StateError> {
+    let current = of_tag(view, &alert.account, &alert.tag, &alert.policy)?;
+    let closed = current.filter(|current| current.number == alert.number).and_then(|it| it.closed);
+
+    Ok(closed.is_some_and(|closed| closed.by.is_empty()))
 }
 
 /// Returns the closed alerts that can leave their series, and those that can if their image is not in use.
@@ -177,6 +233,9 @@ async fn process(
         // If an alert has changed in the meantime, the backlog is outdated. The next run continues.
         let alert = shared.handle.read(|view| numbered(view, account, number))?;
         let Some(alert) = alert else { return Ok(count) };
+        if shared.handle.read(|view| has_moved(view, &alert))? {
+            return Ok(count);
+        }
 
         let join = Box::new(plan(services, in_use, &repository, &index, &alert).await?);
         shared.propose(Change::JoinSeries { account: account.clone(), join }.into()).await?;

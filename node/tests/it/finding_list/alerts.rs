@@ -77,6 +77,35 @@ async fn a_rebuild_is_news_only_with_a_new_cause() {
     assert_eq!(github.states(), ["closed", "closed"]);
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_shared_image_does_not_connect_the_later_builds_of_two_repositories() {
+    let fixture = Fixture::start().await;
+    let github = FakeGitHub::start().await;
+    let endpoint = json!({"kind": "github", "configuration": github.configuration(), "pace": {"every": "event"}});
+    post(&fixture.node.admin, "/kedge/v1/notifications/endpoints", &endpoint).await;
+    let opened = |messages: Vec<String>| messages.iter().filter(|it| *it == OPENED_EVENT).count();
+
+    let image = python_image(&[DJANGO]);
+    let shared = &image.manifest.digest;
+    for repository in ["shop/app", "tools/cli"] {
+        let tag = fixture.registry.push(repository, "live", &image);
+        fixture.node.analyze(&tag).await;
+        get(&fixture.node.admin, &format!("/v2/images/{shared}/check?tag={tag}")).await;
+        assert_eq!(opened(fixture.expect_alerts(&[shared]).await), 1);
+    }
+
+    fixture.add_build("shop/app", &["live"], &[FIXED_DJANGO]).await;
+    let has_moved = |page: &Value| page["alerts"].to_string().contains("tools/cli:live");
+    fixture.settle("/kedge/v1/alerts", has_moved).await;
+
+    let tool = fixture.add_build("tools/cli", &["live"], &[DJANGO]).await;
+    assert_eq!(opened(fixture.expect_alerts(&[&tool]).await), 2);
+    assert_eq!(github.states(), ["closed"]);
+
+    let app = fixture.add_build("shop/app", &["live"], &[DJANGO]).await;
+    assert_eq!(opened(fixture.expect_alerts(&[&tool, &app]).await), 3);
+}
+
 impl Fixture {
     /// Adds a build that fails as `prod/app:live`, and passes as `staging/app:1`.
     async fn add_promoted_build(&self) -> String {
