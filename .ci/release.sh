@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Builds and checks a release of the current commit: check.sh in the strict mode, then every part of nightly.sh,
 # including the packages and the upgrades from earlier releases. A rerun skips the parts that passed for this commit.
+# Several commands can run from one checkout at the same time, and each part then runs only once.
 #
 # usage: release.sh [--install] OUT_DIR [PART…]   runs these parts (default: all), after the parts that they depend on
 #        release.sh --list OUT_DIR                prints the recorded result of each part
@@ -101,7 +102,7 @@ execute() { # PART
 }
 
 run_part() { # PART
-  local name=$1 log=$out/logs/$1.log input started status=0 result note=''
+  local name=$1 log=$out/logs/$1.log input lock
   [ -z "${attempted[$name]:-}" ] || return 0
   attempted[$name]=yes
   if has_passed "$name"; then
@@ -117,6 +118,17 @@ run_part() { # PART
     return
   done
 
+  exec {lock}>"$out/locks/$name"
+  if ! flock --nonblock "$lock"; then
+    echo "$name: waiting for another command that is running it"
+    flock "$lock"
+  fi
+  if has_passed "$name"; then echo "$name: already passed"; else execute_and_record "$name" "$lock"; fi
+  exec {lock}>&-
+}
+
+execute_and_record() { # PART LOCK_DESCRIPTOR
+  local name=$1 lock=$2 log=$out/logs/$1.log started status=0 result note=''
   echo "$name: running; the log is $log"
   record "$name" 'not run' '' 'started but not finished'
   started=$SECONDS
@@ -140,13 +152,10 @@ fi
 
 require_unchanged_tree
 # The parts delete and replace directories such as OUT_DIR/bin.
-if [ -d "$out" ] && [ ! -e "$out/release.lock" ] && [ -n "$(ls -A "$out")" ]; then
+if [ -d "$out" ] && [ ! -e "$out/summary.md" ] && [ -n "$(ls -A "$out")" ]; then
   fail 1 "$out contains other files; use an empty directory, or the directory of an earlier run"
 fi
-mkdir -p "$out"
-exec {lock}>"$out/release.lock"
-flock --nonblock "$lock" || fail 1 "another run is using $out; wait until it ends"
-mkdir -p "$out"/{logs,results}
+mkdir -p "$out"/{locks,logs,results}
 write_summary
 
 [ ${#selected[@]} -gt 0 ] || selected=("${parts[@]}")
