@@ -172,6 +172,15 @@ async fn a_policy_finding_leads_to_an_allowlist_whose_count_is_unknown() {
     let waivers = node.admin.get("/kedge/v1/waivers").await.ok();
     assert_eq!(waivers["waivers"][0]["subject"], "licenses: GPL-2.0-only+busybox");
     assert!(waivers["waivers"][0]["finding_count"].is_null(), "{waivers}");
+    assert!(!page.text.contains(">Waived<"), "{}", page.text);
+
+    record["policy"] = document;
+    record["policy"]["allowlists"][0]["items"] =
+        json!([{"id": "i", "gate": "packages", "trigger_id": id}]);
+    node.admin.put("/v2/policies/p", &record).await.ok();
+
+    let page = node.admin.get(&format!("/console/images/{digest}/policy")).await;
+    assert!(page.text.contains(">Waived<"), "{}", page.text);
 }
 
 #[tokio::test]
