@@ -83,6 +83,7 @@ pub use counts::Tally;
 pub use coverage::AssetCoverage;
 pub use dates::FirstSeen;
 pub use details::Origin;
+pub use evidence::unread::UnreadFiles;
 pub use filter::{AssetFilter, FindingFilter};
 pub use group::RowDates;
 pub use ledger::Movements;

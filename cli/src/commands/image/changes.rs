@@ -53,6 +53,8 @@ pub(crate) async fn run(session: &Session, args: ChangesArgs) -> Result<Exit, Fa
         (digest(session, &client, &args.image).await?, digest(session, &client, &args.from).await?);
     let query = ImageChangesQuery { from };
     let found = client.call(GetImageChanges { image_digest: image, query }).await?;
+    let gaps = if found.gone_findings.is_empty() { Vec::new() } else { found.new_gaps };
+
     let new = found.new_findings.into_iter().map(|it| Change::of_finding(it, "new"));
     let gone = found.gone_findings.into_iter().map(|it| Change::of_finding(it, "gone"));
     let packages = found.packages.into_iter().map(Change::of_package);
@@ -66,7 +68,7 @@ pub(crate) async fn run(session: &Session, args: ChangesArgs) -> Result<Exit, Fa
     ];
     args.output.list(session.out, "ImageChangeList", &rows, &columns)?;
 
-    for gap in found.new_gaps {
+    for gap in gaps {
         let text = format!("findings that are gone may not be fixed; not checked: {}", gap.message);
         session.ui.warn(&text);
     }

@@ -1,10 +1,12 @@
 //! Differences in packages and findings between two images.
 
+use crate::assets::content::Inventory;
 use crate::error::AppError;
 use crate::findings::vulnerabilities;
 use crate::handler::Handlers;
 use crate::identity::Identity;
 use crate::{Context, blocking};
+use kedge_actors::estate::finding_list::UnreadFiles;
 use kedge_api::kedge::changes::{
     FindingChange, GetImageChanges, ImageChanges, ImageChangesQuery, Operations, PackageChange,
 };
@@ -13,7 +15,6 @@ use kedge_artifact::finding::{Finding, Matches};
 use kedge_artifact::finding_identity::continuations;
 use kedge_artifact::not_checked::not_checked;
 use kedge_artifact::package::PackageKind;
-use kedge_artifact::problem::Problem;
 use kedge_artifact::sbom::Sbom;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -89,11 +90,26 @@ fn finding_changes(before: &Matches, after: &Matches) -> (Vec<FindingChange>, Ve
 }
 
 /// Returns the gaps that can hide an earlier finding. A gap that both images have did not hide it.
-fn new_gaps(before: &[Problem], after: &[Problem]) -> Vec<NotChecked> {
-    let known: BTreeSet<_> = before.iter().map(|gap| (&gap.code, &gap.place)).collect();
-    let new = after.iter().filter(|gap| !known.contains(&(&gap.code, &gap.place)));
+fn new_gaps(
+    before: &Inventory,
+    old: &Matches,
+    after: &Inventory,
+    new: &Matches,
+) -> Vec<NotChecked> {
+    let mut known = old.gaps(&before.sbom);
+    if has_same_unread_files(before, after) {
+        known.extend_from_slice(&after.sbom.problems);
+    }
+    let known: BTreeSet<_> = known.iter().map(|gap| (&gap.code, &gap.place)).collect();
 
-    convert::not_checked(&not_checked(new))
+    let gaps = new.gaps(&after.sbom);
+    let unknown = gaps.iter().filter(|gap| !known.contains(&(&gap.code, &gap.place)));
+    convert::not_checked(&not_checked(unknown))
+}
+
+fn has_same_unread_files(before: &Inventory, after: &Inventory) -> bool {
+    let unread = |it: &Inventory| Some(UnreadFiles::of(it.image.result.as_ref()?, &it.sbom));
+    unread(before).zip(unread(after)).is_some_and(|(old, new)| new.are_known_from(&old))
 }
 
 fn finding_change(finding: Finding) -> FindingChange {
@@ -126,7 +142,7 @@ async fn get_image_changes(
             packages: package_changes(&before.sbom, &after.sbom),
             new_findings,
             gone_findings,
-            new_gaps: new_gaps(&old.gaps(&before.sbom), &new.gaps(&after.sbom)),
+            new_gaps: new_gaps(&before, &old, &after, &new),
         }
     })
     .await

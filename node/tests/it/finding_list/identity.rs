@@ -354,16 +354,18 @@ async fn only_a_new_unread_file_prevents_a_fix() {
         with_python(ImageBuilder::new().layer(&files), packages).build()
     };
     let fixture = Fixture::start().await;
-    fixture.add_image(REPOSITORY, &image(&["a.jar"], &[DJANGO])).await;
+    let old = fixture.add_image(REPOSITORY, &image(&["a.jar"], &[DJANGO])).await;
     fixture.create_ticket("").await;
 
     for archives in [&["a.jar", "b.jar"][..], &["b.jar"]] {
-        fixture.add_image(REPOSITORY, &image(archives, &[REQUESTS])).await;
+        let new = fixture.add_image(REPOSITORY, &image(archives, &[REQUESTS])).await;
+        assert_ne!(fixture.changes(&old, &new).await["new_gaps"], json!([]));
         assert_eq!(fixture.list("state=fixed").await["finding_count"], 0);
         assert!(fixture.ticket_findings().await.is_partial);
     }
 
-    fixture.add_image(REPOSITORY, &image(&["a-1.1.jar"], &[REQUESTS])).await;
+    let new = fixture.add_image(REPOSITORY, &image(&["a-1.1.jar"], &[REQUESTS])).await;
+    assert_eq!(fixture.changes(&old, &new).await["new_gaps"], json!([]));
     assert_eq!(fixture.list("state=fixed").await["finding_count"], 1);
     assert!(!fixture.ticket_findings().await.is_partial);
 }

@@ -13,19 +13,21 @@ use std::collections::{BTreeSet, HashMap};
 
 /// The gaps in the analysis of one asset.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct UnreadFiles {
+pub struct UnreadFiles {
     pub(crate) count: u32,
     /// See [`unread_ids`]. Empty while they are unknown.
     pub(crate) ids: BTreeSet<u64>,
 }
 
 impl UnreadFiles {
-    pub(in crate::estate) fn of(result: &AnalysisResult, sbom: &Sbom) -> Self {
+    #[must_use]
+    pub fn of(result: &AnalysisResult, sbom: &Sbom) -> Self {
         Self { count: gap_count(result), ids: unread_ids(sbom) }
     }
 
     /// Returns true if `predecessor` had all of these gaps. They then did not hide its findings.
-    pub(in crate::estate) fn are_known_from(&self, predecessor: &Self) -> bool {
+    #[must_use]
+    pub fn are_known_from(&self, predecessor: &Self) -> bool {
         if self.count == 0 {
             return true;
         }
