@@ -168,6 +168,11 @@ impl Scenario {
             let place = format!("supersession of image {index}");
             wrong.compare(&place, &self.is_marked(&image.id), &world.is_superseded(index));
         }
+
+        // An image that is in use for another reason has its mark before its admission is stored.
+        let mut admitted: Vec<usize> = world.admitted.values().copied().collect();
+        admitted.sort_unstable();
+        wrong.compare("list of admitted images", &self.stored_admissions(), &admitted);
         wrong
     }
 

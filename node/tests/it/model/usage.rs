@@ -3,6 +3,8 @@
 use super::answers::rows;
 use super::world::{Asset, Name, Release};
 use super::{Scenario, documents, text};
+use kedge_model::usage::LastAdmission;
+use kedge_state::usage;
 use reqwest::Method;
 use serde_json::{Value, json};
 
@@ -82,6 +84,22 @@ impl Scenario {
         let path = format!("/kedge/v1/applications/shop/versions/{}/support", release.version);
         self.send(Method::PUT, &path, Some(&json!({"supported": false}))).await;
         self.note(path);
+    }
+
+    /// Returns the images of the stored admissions, sorted. The amd64 image stands for its index.
+    pub(super) fn stored_admissions(&self) -> Vec<usize> {
+        let images = &self.world.images;
+        let image_of = |admission: &LastAdmission| {
+            let index = images.iter().position(|it| it.id == admission.image.to_string()).unwrap();
+            self.world.platforms(index).into_iter().find(|it| !images[*it].is_arm).unwrap()
+        };
+
+        let handle = self.node().node().handle();
+        let stored = handle.read(|view| usage::admissions(view, &"admin".into())).unwrap();
+
+        let mut admitted: Vec<usize> = stored.iter().map(image_of).collect();
+        admitted.sort_unstable();
+        admitted
     }
 
     /// Returns the findings that are listed as fixed, although a current asset of their repository has them.
