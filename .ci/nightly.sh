@@ -11,6 +11,7 @@
 #        ROUNDS=200                kills in the middle of an analysis
 #        FUZZ_S=60                 seconds for each fuzz target
 #        SEEDS=1000..3000          seeds of the cluster's simulation (docs/decisions/007)
+#        MODEL_SEEDS=0..1000       seeds of the model test on one node
 #        CUTS=100                  power cuts of one node, and as many of all
 #        MINUTES=30                of linearizability under faults
 #        IMAGES=3000               images of the scale benchmark
@@ -101,7 +102,7 @@ for_each_part() { # FUNCTION
 
   # One release build with assertions.
   $part properties '' '' release_test PROPTEST_CASES="${CASES:-20000}" --workspace --no-fail-fast
-  $part model '' '' model 1 0..1000 20
+  $part model '' '' model 1 "${MODEL_SEEDS:-0..1000}" 20
   $part model-cluster '' '' model 3 1000..1030 100
   $part month '' '' release_test KEDGE_PIPELINE_DAYS=35 --workspace --test it finding_list::month
   $part simulation '' '' simulate "${SEEDS:-1000..3000}"
