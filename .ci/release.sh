@@ -152,10 +152,11 @@ fi
 
 require_unchanged_tree
 # The parts delete and replace directories such as OUT_DIR/bin.
-if [ -d "$out" ] && [ ! -e "$out/summary.md" ] && [ -n "$(ls -A "$out")" ]; then
+if [ -d "$out" ] && [ ! -e "$out/release.lock" ] && [ -n "$(ls -A "$out")" ]; then
   fail 1 "$out contains other files; use an empty directory, or the directory of an earlier run"
 fi
 mkdir -p "$out"/{locks,logs,results}
+touch "$out/release.lock"
 write_summary
 
 [ ${#selected[@]} -gt 0 ] || selected=("${parts[@]}")
