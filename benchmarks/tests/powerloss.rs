@@ -36,7 +36,8 @@ fn lost_by(habit: &str, keep: Survival, seed: u64) -> (BTreeSet<u32>, usize, Dam
     };
     let lost = acknowledged.iter().copied().filter(|number| !is_there(number)).collect();
     let log = fs::read(root.join("log")).unwrap();
-    let kept = log.chunks_exact(4).zip(0_u32..).filter(|(b, i)| *b == i.to_le_bytes()).count();
+    let (records, _) = log.as_chunks();
+    let kept = records.iter().zip(0_u32..).filter(|(b, i)| **b == i.to_le_bytes()).count();
     (lost, acknowledged.len() - kept, damage)
 }
 

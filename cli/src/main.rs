@@ -119,7 +119,7 @@ impl Session {
 fn main() -> ExitCode {
     // Two dependencies each enable a TLS crypto provider, so the default must be set explicitly.
     // This fails only if a default is already installed, which cannot be the case here.
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    let _ = kedge_egress::tls_provider().install_default();
     let matches = match anchorectl::prepare(help::command()) {
         Ok((command, arguments)) => command.try_get_matches_from(arguments),
         Err(failure) => return exit_code(report(false, &failure)),

@@ -252,7 +252,7 @@ async fn listen(config: &Config) -> Result<(Listener, Option<Task>)> {
 /// Installs the process-wide TLS provider.
 pub fn install_crypto() {
     // Fails only if an earlier node in this process installed the same provider.
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    let _ = kedge_egress::tls_provider().install_default();
 }
 
 pub(crate) fn cluster_options(config: &Config) -> Result<kedge_cluster::Options> {

@@ -454,7 +454,7 @@ mod tests {
 
     #[tokio::test(flavor = "multi_thread")]
     async fn a_damaged_identity_is_repaired_from_the_certificate() {
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        let _ = kedge_egress::tls_provider().install_default();
         let dir = tempfile::tempdir().unwrap();
         let data_dir = dir.path().join("data");
         let options = || kedge_cluster::Options {

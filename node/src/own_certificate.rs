@@ -8,7 +8,7 @@ use anyhow::{Context as _, Result};
 use kedge_storage::blobs::BlobDigest;
 use kedge_storage::private_files;
 use kedge_storage::secrets::Secret;
-use rcgen::{CertificateParams, DistinguishedName, DnType, KeyPair};
+use rcgen::{CertificateParams, DistinguishedName, DnType, KeyPair, PKCS_ECDSA_P256_SHA256};
 use std::collections::BTreeSet;
 use std::path::Path;
 
@@ -43,7 +43,7 @@ impl SelfSignedCertificate {
 
     fn make(names: BTreeSet<String>) -> Result<Self> {
         let made = || {
-            let key = KeyPair::generate()?;
+            let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?;
             let mut params = CertificateParams::new(names.iter().cloned().collect::<Vec<_>>())?;
             let mut name = DistinguishedName::new();
             name.push(DnType::CommonName, "kedge");

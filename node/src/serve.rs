@@ -15,7 +15,6 @@ use kedge_rest::{Body, Interface, Response, Source, Starting};
 use kedge_web::Console;
 use parking_lot::Mutex;
 use std::collections::HashMap;
-use std::convert::Infallible;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
@@ -281,7 +280,7 @@ where
     let connection = builder
         .serve_connection_with_upgrades(
             TokioIo::new(Gather::new(stream)),
-            service_fn(move |request| answers.answer(request).map(Ok::<_, Infallible>)),
+            service_fn(move |request| answers.answer(request).map(Ok::<_, !>)),
         )
         .into_owned();
     watcher.watch(connection).await

@@ -2,7 +2,6 @@
 //! shutdown notifications (systemd.exec(5), sd_notify(3)).
 
 use crate::environment::{self, Environment};
-use std::convert::Infallible;
 use std::io;
 use std::os::linux::net::SocketAddrExt as _;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
@@ -56,8 +55,8 @@ impl ServiceManager {
     }
 
     /// Sends watchdog notifications for as long as the runtime is running tasks.
-    pub async fn keep_alive(&self) -> Infallible {
-        let Some(patience) = self.watchdog_timeout else { return std::future::pending().await };
+    pub async fn keep_alive(&self) -> ! {
+        let Some(patience) = self.watchdog_timeout else { std::future::pending::<!>().await };
         let mut beats = tokio::time::interval(patience / 2);
         loop {
             beats.tick().await;

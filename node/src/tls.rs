@@ -123,7 +123,7 @@ fn load(config: &TlsConfig, files: &Files) -> Result<ParsedCertificate> {
             .map_err(|error| anyhow::anyhow!("tls.certificate_file {place}: {error}"))?;
         own.validity().not_after.timestamp()
     };
-    let provider: Arc<CryptoProvider> = Arc::new(rustls::crypto::ring::default_provider());
+    let provider: Arc<CryptoProvider> = Arc::new(kedge_egress::tls_provider());
     match CertifiedKey::from_der(chain, key, &provider) {
         Ok(key) => Ok(ParsedCertificate { key: Arc::new(key), not_after }),
         Err(rustls::Error::InconsistentKeys(_)) => bail!(
@@ -204,7 +204,7 @@ pub(crate) fn acceptor_of(
 }
 
 fn serve_with(in_force: &Arc<CurrentCertificate>) -> Result<TlsAcceptor> {
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(kedge_egress::tls_provider());
     let mut server = ServerConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .context("failed to configure TLS")?
@@ -248,7 +248,7 @@ mod tests {
     use rcgen::{CertificateParams, KeyPair};
 
     fn write(config: &TlsConfig, name: &str) -> Vec<u8> {
-        let key = KeyPair::generate().unwrap();
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
         let certificate = CertificateParams::new([name.to_owned()]).unwrap().self_signed(&key);
         let certificate = certificate.unwrap();
         std::fs::write(&config.certificate_file, certificate.pem()).unwrap();
@@ -277,7 +277,11 @@ mod tests {
         let config = config(dir.path());
         assert!(refusal(&config).contains("tls.crt cannot be read"), "{}", refusal(&config));
         write(&config, "a.example.com");
-        std::fs::write(&config.key_file, KeyPair::generate().unwrap().serialize_pem()).unwrap();
+        std::fs::write(
+            &config.key_file,
+            KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap().serialize_pem(),
+        )
+        .unwrap();
         assert!(refusal(&config).contains("does not belong to"), "{}", refusal(&config));
         std::fs::write(&config.key_file, "no key").unwrap();
         assert!(refusal(&config).contains("contains no private key"), "{}", refusal(&config));
@@ -301,7 +305,11 @@ mod tests {
         reload_if_changed(&config, &mut known, &in_force).unwrap();
         assert_eq!(current(), second);
         assert_eq!(served.expires_ms(), expires_ms, "a reload updates the expiry");
-        std::fs::write(&config.key_file, KeyPair::generate().unwrap().serialize_pem()).unwrap();
+        std::fs::write(
+            &config.key_file,
+            KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap().serialize_pem(),
+        )
+        .unwrap();
         for _ in 0..2 {
             let error = reload_if_changed(&config, &mut known, &in_force).unwrap_err();
             assert!(error.contains("does not belong to"), "{error}");

@@ -117,7 +117,7 @@ impl Inner {
         let change = |total: &AtomicU64, removed: u64, added: u64| {
             let change = |total: u64| Some(total.saturating_sub(removed).saturating_add(added));
             // The closure always returns `Some`, so this cannot fail.
-            let _ = total.fetch_update(Ordering::Relaxed, Ordering::Relaxed, change);
+            let _ = total.try_update(Ordering::Relaxed, Ordering::Relaxed, change);
         };
         change(&self.total_bytes, removed.unwrap_or(0), added.unwrap_or(0));
         change(&self.blobs_count, removed.is_some().into(), added.is_some().into());

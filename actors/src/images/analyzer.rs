@@ -36,7 +36,6 @@ const PEER_CACHE_SINCE: u32 = 3;
 pub const CHILD_COMMAND: &str = "analyze-child";
 
 /// Entry point of that child process.
-#[must_use]
 pub fn run_child() -> std::process::ExitCode {
     kedge_source::isolate::child::run()
 }

@@ -87,7 +87,7 @@ struct Peers {
 
 impl Peers {
     async fn start() -> Self {
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        let _ = kedge_egress::tls_provider().install_default();
         let (dir, wires) = (TempDir::new().unwrap(), Arc::new(Wires::default()));
         let mut peers = Vec::new();
         for own in NODES {

@@ -117,7 +117,7 @@ pub(crate) struct World {
 
 impl World {
     pub(crate) async fn new() -> Self {
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        let _ = kedge_egress::tls_provider().install_default();
         let dir = TempDir::new().unwrap();
         let clock = Arc::new(AtomicI64::new(1_000_000));
         let mut options = kedge_cluster::Options::new(dir.path().join("data"));

@@ -57,6 +57,7 @@ impl Options {
                 .add(CertificateDer::from(certificate.as_slice()))
                 .map_err(|source| Error::Certificate { source })?;
         }
+        #[expect(deprecated, reason = "ring has no post-quantum algorithms; see SECURITY.md")]
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         Ok(rustls::ClientConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()

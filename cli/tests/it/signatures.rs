@@ -65,7 +65,7 @@ impl Pipeline {
             listener.incoming().flatten().for_each(|it| drop(respond(&it, &store)))
         });
         for name in ["ci", "other"] {
-            let key = rcgen::KeyPair::generate().unwrap();
+            let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
             fs::write(home.path(&format!("{name}.key")), key.serialize_pem()).unwrap();
             fs::write(home.path(&format!("{name}.pub")), key.public_key_pem()).unwrap();
         }

@@ -8,7 +8,7 @@ use futures::stream::{FuturesUnordered, StreamExt};
 use kedge_model::command::Outcome;
 use openraft::Raft;
 use openraft::errors::ClientWriteError;
-use openraft::raft::WriteResult;
+use openraft::raft::{WriteOption, WriteResult};
 use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
 
 use super::machine::Machine;
@@ -75,7 +75,8 @@ async fn write(raft: Raft<TypeConfig, Machine>, batch: Vec<Proposal>) {
         callers.push((done, room));
         command
     });
-    let written = raft.client_write_many(commands.collect::<Vec<_>>()).await;
+    let written =
+        raft.client_write_many(commands.collect::<Vec<_>>(), WriteOption::default()).await;
     let mut failed = EngineError::Stopped("the node is stopping".to_owned());
     let mut answers = match written {
         // The stream ends at its first fatal error, and would panic if it were polled again.

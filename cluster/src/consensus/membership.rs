@@ -34,7 +34,7 @@ impl Consensus {
         let membership = metrics.membership_config.membership();
         Members {
             voters: membership.voter_ids().map(NodeId).collect(),
-            learners: membership.learner_ids().map(NodeId).collect(),
+            learners: membership.non_write_voter_ids().map(NodeId).collect(),
             is_changing: membership.get_joint_config().len() > 1,
         }
     }

@@ -6,16 +6,16 @@
 use kedge_peer::rpc::wire::Bytes;
 use kedge_storage::codec::{self, Stored};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
+    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderRequest,
     VoteRequest, VoteResponse,
 };
 use serde::{Deserialize, Serialize};
 
 use super::record::{LogIdRecord, VoteRecord};
-use super::{EntryOf, TypeConfig, encoding};
+use super::{EntryOf, LogIdOf, TypeConfig, VoteOf, encoding};
 
 type Append = AppendEntriesRequest<TypeConfig>;
-type Appended = AppendEntriesResponse<TypeConfig>;
+type Appended = AppendResult<TypeConfig>;
 type Vote = VoteRequest<TypeConfig>;
 type Voted = VoteResponse<TypeConfig>;
 type Transfer = TransferLeaderRequest<TypeConfig>;
@@ -53,6 +53,21 @@ struct AppendMessage<'a> {
 
 /// Name and version of an append.
 const APPEND: (&str, u8) = ("append request", 1);
+
+/// The part of the log that an append covers. A response does not repeat it.
+#[derive(Clone, Copy)]
+pub(crate) struct AppendRange {
+    previous: Option<LogIdOf>,
+    pub(crate) last: Option<LogIdOf>,
+}
+
+impl AppendRange {
+    pub(crate) fn of(request: &Append) -> Self {
+        let previous = request.prev_log_id;
+        let last = request.entries.last().map(|entry| entry.log_id).or(previous);
+        Self { previous, last }
+    }
+}
 
 #[derive(Serialize, Deserialize)]
 enum AppendedMessage {
@@ -105,14 +120,17 @@ pub(crate) fn encode_vote(request: &Vote) -> Bytes {
     encode(&VoteMessage {
         vote: request.vote.into(),
         last: request.last_log_id.map(Into::into),
-        leadership_transfer: request.leadership_transfer,
+        leadership_transfer: request.leadership_transfer_from.is_some(),
     })
 }
 
-pub(crate) fn decode_vote(bytes: &Bytes) -> Result<Vote, Malformed> {
+/// The message does not say which leader began a transfer, so it counts as the one in `own_vote`.
+/// A late request can therefore end a newer leader's lease. That is safe, because no read relies on
+/// the lease.
+pub(crate) fn decode_vote(bytes: &Bytes, own_vote: VoteOf) -> Result<Vote, Malformed> {
     let message: VoteMessage = decode(bytes)?;
     let mut request = Vote::new(message.vote.into(), message.last.map(Into::into));
-    request.leadership_transfer = message.leadership_transfer;
+    request.leadership_transfer_from = message.leadership_transfer.then_some(own_vote);
     Ok(request)
 }
 
@@ -126,7 +144,7 @@ pub(crate) fn encode_voted(answer: &Voted) -> Bytes {
 
 pub(crate) fn decode_voted(bytes: &Bytes) -> Result<Voted, Malformed> {
     let message: VotedMessage = decode(bytes)?;
-    let vote: super::VoteOf = message.vote.into();
+    let vote: VoteOf = message.vote.into();
     Ok(Voted::new(vote, message.last.map(Into::into), message.granted))
 }
 
@@ -170,21 +188,26 @@ pub(crate) fn decode_append(bytes: Bytes) -> Result<Append, Malformed> {
     })
 }
 
-pub(crate) fn encode_appended(answer: &Appended) -> Bytes {
+/// Omits the hint of a conflict. The leader then finds the matching entry by binary search.
+pub(crate) fn encode_appended(answer: &Appended, range: AppendRange) -> Bytes {
     encode(&match answer {
-        Appended::Success => AppendedMessage::Success,
-        Appended::PartialSuccess(last) => AppendedMessage::Partial(last.map(Into::into)),
-        Appended::Conflict => AppendedMessage::Conflict,
-        Appended::HigherVote(vote) => AppendedMessage::HigherVote((*vote).into()),
+        Ok(last) if *last == range.last => AppendedMessage::Success,
+        Ok(last) => AppendedMessage::Partial(last.map(Into::into)),
+        Err(AppendError::Conflict { .. }) => AppendedMessage::Conflict,
+        Err(AppendError::HigherVote(vote)) => AppendedMessage::HigherVote((*vote).into()),
     })
 }
 
-pub(crate) fn decode_appended(bytes: &Bytes) -> Result<Appended, Malformed> {
+pub(crate) fn decode_appended(bytes: &Bytes, range: AppendRange) -> Result<Appended, Malformed> {
     Ok(match decode(bytes)? {
-        AppendedMessage::Success => Appended::Success,
-        AppendedMessage::Partial(last) => Appended::PartialSuccess(last.map(Into::into)),
-        AppendedMessage::Conflict => Appended::Conflict,
-        AppendedMessage::HigherVote(vote) => Appended::HigherVote(vote.into()),
+        AppendedMessage::Success => Ok(range.last),
+        AppendedMessage::Partial(last) => Ok(last.map(Into::into)),
+        AppendedMessage::Conflict => {
+            let log_id =
+                range.previous.ok_or("an append at the start of the log cannot conflict")?;
+            Err(AppendError::Conflict { log_id, hint: None })
+        }
+        AppendedMessage::HigherVote(vote) => Err(AppendError::HigherVote(vote.into())),
     })
 }
 
@@ -210,11 +233,11 @@ pub(crate) fn decode_transferred(bytes: &Bytes) -> Result<Option<String>, Malfor
 }
 
 /// Encodes the vote that accompanies a snapshot.
-pub(crate) fn encode_snapshot_vote(vote: super::VoteOf) -> Bytes {
+pub(crate) fn encode_snapshot_vote(vote: VoteOf) -> Bytes {
     Bytes(encoding::encode_vote(vote))
 }
 
-pub(crate) fn decode_snapshot_vote(bytes: &Bytes) -> Result<super::VoteOf, Malformed> {
+pub(crate) fn decode_snapshot_vote(bytes: &Bytes) -> Result<VoteOf, Malformed> {
     encoding::decode_vote(&bytes.0).map_err(|error| error.to_string())
 }
 
@@ -229,7 +252,7 @@ pub(crate) fn decode_installed(bytes: &Bytes) -> Result<SnapshotResponse<TypeCon
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::consensus::{PayloadOf, VoteOf};
+    use crate::consensus::PayloadOf;
 
     fn id(index: u64) -> LogIdRecord {
         LogIdRecord { term: 2, node: 3, index }
@@ -241,7 +264,7 @@ mod tests {
     }
 
     fn vote() -> VoteOf {
-        let leader_id = crate::consensus::LogIdOf::from(id(0)).leader_id;
+        let leader_id = LogIdOf::from(id(0)).leader_id;
         VoteOf { leader_id, committed: true }
     }
 
@@ -298,25 +321,35 @@ mod tests {
         let golden = format!("01 01 020301 01 020304 01 020304 {entries}");
         let request = append(Some(4), &[5, 6]);
         assert_eq!(hex::encode(&encode_append(&request).0), golden.replace(' ', ""));
-        let last = Some(id(9).into());
+
+        let range = AppendRange::of(&request);
+        let decode = |bytes: &Bytes| decode_appended(bytes, range);
         for (answer, golden) in [
-            (Appended::Success, "01 01 00"),
-            (Appended::PartialSuccess(last), "01 01 01 01 020309"),
-            (Appended::PartialSuccess(None), "01 01 01 00"),
-            (Appended::Conflict, "01 01 02"),
-            (Appended::HigherVote(vote()), "01 01 03 020301"),
+            (Ok(Some(id(6).into())), "01 01 00"),
+            (Ok(Some(id(5).into())), "01 01 01 01 020305"),
+            (Ok(None), "01 01 01 00"),
+            (Err(AppendError::Conflict { log_id: id(4).into(), hint: None }), "01 01 02"),
+            (Err(AppendError::HigherVote(vote())), "01 01 03 020301"),
         ] {
-            check(&answer, &encode_appended(&answer), decode_appended, golden);
+            check(&answer, &encode_appended(&answer, range), decode, golden);
         }
+    }
+
+    #[test]
+    fn a_conflict_at_the_start_of_the_log_is_refused() {
+        let range = AppendRange::of(&append(None, &[0]));
+        let error = decode_appended(&encode(&AppendedMessage::Conflict), range).unwrap_err();
+        assert!(error.contains("cannot conflict"), "{error}");
     }
 
     #[test]
     fn votes_and_transfers_version_1_are_pinned() {
         let last = Some(id(9).into());
         let mut request = Vote::new(vote(), last);
-        check(&request, &encode_vote(&request), decode_vote, "01 01 020301 01 020309 00");
-        request.leadership_transfer = true;
-        check(&request, &encode_vote(&request), decode_vote, "01 01 020301 01 020309 01");
+        let decode = |bytes: &Bytes| decode_vote(bytes, vote());
+        check(&request, &encode_vote(&request), decode, "01 01 020301 01 020309 00");
+        request.leadership_transfer_from = Some(vote());
+        check(&request, &encode_vote(&request), decode, "01 01 020301 01 020309 01");
         let answer = Voted::new(vote(), last, true);
         check(&answer, &encode_voted(&answer), decode_voted, "01 01 020301 01 01 020309");
         let transfer = Transfer::new(vote(), 7, last);

@@ -1,5 +1,5 @@
 //! Wraps the consensus *engine*. This is the only module that refers to openraft
-//! (docs/decisions/002-openraft-alpha.md). The rest of the crate uses [`Consensus`] and plain
+//! (docs/decisions/002-openraft.md). The rest of the crate uses [`Consensus`] and plain
 //! types, so upgrading or replacing the engine changes only this directory.
 //!
 //! `log`, `machine` and `network` implement the engine's log storage, state machine and transport.
@@ -205,7 +205,11 @@ impl Consensus {
         let node = identity.node.0;
         let awaited = Arc::new(AwaitedCommits::default());
         let network = Network::new(transport, Arc::clone(&awaited), holds);
-        let raft = Raft::new(node, Arc::new(config), network, log_store, machine).await?;
+        let raft = Raft::new(node, Arc::new(config), network, log_store, machine).await;
+        let raft = raft.map_err(|error| match error {
+            RaftError::Fatal(fatal) => fatal.into(),
+            RaftError::APIError(error) => stopped(&error),
+        })?;
         let (making_snapshot, incoming) = (Mutex::new(()), Incoming::default());
         let cut_off_after = Duration::from_millis(2 * timing.election_ms.1);
         let batching = Batching::new(raft.clone());
@@ -234,9 +238,9 @@ impl Consensus {
         match self.raft.initialize(members).await {
             // A concurrent initialization counts as success.
             Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => Ok(()),
-            Err(RaftError::APIError(InitializeError::NotInMembers(error))) => {
-                Err(EngineError::Stopped(error.to_string()))
-            }
+            Err(RaftError::APIError(
+                error @ (InitializeError::NotInMembers(_) | InitializeError::InvalidMembership(_)),
+            )) => Err(EngineError::Stopped(error.to_string())),
             Err(RaftError::Fatal(fatal)) => Err(fatal.into()),
         }
     }

@@ -17,11 +17,12 @@ use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendError,
-    StreamAppendResult, TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderRequest,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 
 use super::held::{AwaitedCommits, DelayedCommits, Wait};
+use super::message::AppendRange;
 use super::snapshot::SnapshotFile;
 use super::{PeerAddress, SnapshotOf, TypeConfig, VoteOf, message};
 use crate::holds::{Hold, Holds};
@@ -102,7 +103,7 @@ impl Peer {
         &self,
         request: AppendEntriesRequest<TypeConfig>,
         timeout: Duration,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, Rpc> {
+    ) -> Result<AppendResult<TypeConfig>, Rpc> {
         if self.holds.has(Hold::Silent) {
             // Send nothing, so that the followers elect another leader.
             let (node, reason) = (
@@ -111,9 +112,10 @@ impl Peer {
             );
             return Err(to_rpc(PeerError::Unreachable { node, reason }));
         }
+        let range = AppendRange::of(&request);
         let body = message::encode_append(&request);
         let answer = self.raft(RaftCall::Append, body, timeout).await.map_err(to_rpc)?;
-        message::decode_appended(&answer).map_err(|error| to_rpc(self.malformed(&error)))
+        message::decode_appended(&answer, range).map_err(|error| to_rpc(self.malformed(&error)))
     }
 
     async fn send_snapshot(
@@ -203,7 +205,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         &mut self,
         request: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, Rpc> {
+    ) -> Result<AppendResult<TypeConfig>, Rpc> {
         self.append(request, option.soft_ttl()).await
     }
 
@@ -211,29 +213,27 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         &'s mut self,
         input: S,
         _option: RPCOption,
-    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<StreamAppendResult<TypeConfig>, Rpc>>, Rpc>>
+    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<AppendResult<TypeConfig>, Rpc>>, Rpc>>
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
         let peer = &*self;
         let answers = DelayedCommits::new(input, Arc::clone(&peer.awaited)).map(move |request| {
-            let previous = request.prev_log_id;
-            let last = request.entries.last().map(|entry| entry.log_id).or(previous);
+            let last = AppendRange::of(&request).last;
             async move {
                 let answer = peer.append(request, APPEND_TIMEOUT).await?;
-                let partial =
-                    matches!(&answer, AppendEntriesResponse::PartialSuccess(p) if *p != last);
-                Ok((answer.into_stream_result(previous, last), partial))
+                let partial = answer.as_ref().is_ok_and(|matching| *matching != last);
+                Ok((answer, partial))
             }
         });
         let answers = answers.buffered(APPENDS_IN_FLIGHT_MAX);
 
         // The engine would conclude from such a rejection that the follower has lost its log.
         let mut acknowledged = None;
-        let answers = answers.map(move |item: Result<(StreamAppendResult<TypeConfig>, _), Rpc>| {
+        let answers = answers.map(move |item: Result<(AppendResult<TypeConfig>, _), Rpc>| {
             match &item {
                 Ok((Ok(matching), _)) => acknowledged = *matching,
-                Ok((Err(StreamAppendError::Conflict(previous)), _))
+                Ok((Err(AppendError::Conflict { log_id: previous, .. }), _))
                     if Some(*previous) <= acknowledged =>
                 {
                     return Err(to_rpc(peer.malformed("an append overtook its predecessor")));

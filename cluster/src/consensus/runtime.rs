@@ -5,7 +5,6 @@
 //! which append is sent first. The replacement wakes receivers in the order in which they started
 //! to wait.
 
-use std::convert::Infallible;
 use std::future::Future;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -32,20 +31,20 @@ pub(crate) enum EngineRng {
 }
 
 impl TryRng for EngineRng {
-    type Error = Infallible;
+    type Error = !;
 
-    fn try_next_u32(&mut self) -> Result<u32, Infallible> {
+    fn try_next_u32(&mut self) -> Result<u32, !> {
         Ok(self.try_next_u64()? as u32)
     }
 
-    fn try_next_u64(&mut self) -> Result<u64, Infallible> {
+    fn try_next_u64(&mut self) -> Result<u64, !> {
         match self {
             Self::World => Ok(crate::simulation::random().unwrap_or_default()),
             Self::System(system) => system.try_next_u64(),
         }
     }
 
-    fn try_fill_bytes(&mut self, bytes: &mut [u8]) -> Result<(), Infallible> {
+    fn try_fill_bytes(&mut self, bytes: &mut [u8]) -> Result<(), !> {
         for chunk in bytes.chunks_mut(8) {
             let number = self.try_next_u64()?.to_le_bytes();
             chunk.copy_from_slice(&number[..chunk.len()]);

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use kedge_model::tokens::NodeId;
 use kedge_peer::rpc::wire::{Bytes, RaftCall, Refusal};
+use openraft::async_runtime::watch::WatchReceiver;
 
 use super::{Consensus, machine, message};
 use crate::blocking::blocking;
@@ -28,7 +29,8 @@ impl Consensus {
         };
         match call {
             RaftCall::Vote | RaftCall::PreVote => {
-                let request = message::decode_vote(&body).map_err(bad)?;
+                let own_vote = self.raft.metrics().borrow_watched().vote;
+                let request = message::decode_vote(&body, own_vote).map_err(bad)?;
                 own(request.vote.leader_id.node_id)?;
                 let answer = match call {
                     RaftCall::PreVote => self.raft.pre_vote(request).await,
@@ -41,8 +43,9 @@ impl Consensus {
             RaftCall::Append => {
                 let request = message::decode_append(body).map_err(bad)?;
                 own(request.vote.leader_id.node_id)?;
+                let range = message::AppendRange::of(&request);
                 let answer = self.raft.append_entries(request).await.map_err(failed)?;
-                Ok(message::encode_appended(&answer))
+                Ok(message::encode_appended(&answer, range))
             }
             RaftCall::Transfer => {
                 let request = message::decode_transfer(&body).map_err(bad)?;

@@ -9,7 +9,6 @@ use crate::limits::{
 use futures::future::BoxFuture;
 use kedge_state::account::AccountKey;
 use quick_cache::sync::Cache;
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinHandle;
@@ -177,8 +176,7 @@ impl<V: Clone + Send + 'static, K: Clone + Eq + std::hash::Hash> Reused<V, K> {
     }
 
     fn slot(&self, account: &K) -> Arc<Slot<V>> {
-        let Ok(slot) =
-            self.0.get_or_insert_with(account, || Ok::<_, Infallible>(Arc::new(Slot::new())));
+        let Ok(slot) = self.0.get_or_insert_with(account, || Ok::<_, !>(Arc::new(Slot::new())));
         slot
     }
 }

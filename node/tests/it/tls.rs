@@ -6,7 +6,7 @@ use std::path::Path;
 
 /// Writes a loopback certificate and its key, and returns the certificate.
 fn write(dir: &Path) -> Certificate {
-    let key = rcgen::KeyPair::generate().unwrap();
+    let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     let params = rcgen::CertificateParams::new(["127.0.0.1".to_owned()]).unwrap();
     let certificate = params.self_signed(&key).unwrap();
     // Write the key first. A mismatched pair is not loaded.

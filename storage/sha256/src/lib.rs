@@ -185,8 +185,8 @@ impl Blocks {
         end[1 + zeros..][..8].copy_from_slice(&bits.to_be_bytes());
         self.update(&end[..1 + zeros + 8]);
         let mut out = [0; SHA256_OUTPUT_LEN];
-        for (out, word) in out.chunks_exact_mut(4).zip(self.state) {
-            out.copy_from_slice(&word.to_be_bytes());
+        for (out, word) in out.as_chunks_mut().0.iter_mut().zip(self.state) {
+            *out = word.to_be_bytes();
         }
         out
     }

@@ -94,7 +94,7 @@ fn decode(table: &[u8]) -> Option<Vec<Row>> {
     }
     let mut offset = u32::try_from(table.len()).ok()?;
     let mut rows = Vec::new();
-    for row in checked.strip_prefix(count)?.strip_prefix(MAGIC)?.chunks_exact(ROW_BYTES) {
+    for row in checked.strip_prefix(count)?.strip_prefix(MAGIC)?.as_chunks::<ROW_BYTES>().0 {
         let bytes = u32::from_le_bytes(*row.last_chunk()?);
         rows.push(Row { digest: BlobDigest::new(*row.first_chunk()?), offset, bytes });
         offset = offset.checked_add(bytes)?;

@@ -184,7 +184,7 @@ impl Blobs {
         let (content, rows) = pack::encode(blobs);
         let mut file = TemporaryFile::with_content(self, &content)?;
         let next = |last: u32| last.checked_add(1);
-        let last = self.inner.last_pack.fetch_update(Ordering::Relaxed, Ordering::Relaxed, next);
+        let last = self.inner.last_pack.try_update(Ordering::Relaxed, Ordering::Relaxed, next);
         let pack = last.expect("the numbers last for a century at one pack per second") + 1;
         let path = self.pack_path(pack);
         file.rename(&self.names(), &path)?;

@@ -25,4 +25,6 @@ pub use fault::{Fault, FaultKind, label};
 pub use identity::ClientIdentity;
 pub use proxy::Proxy;
 pub use proxy_config::{PROXY_VARIABLES, ProxyConfig, ProxyVariables};
-pub use tls::{Trust, certificates, tls_config, trust_everywhere, trusted_everywhere};
+pub use tls::{
+    Trust, certificates, tls_config, tls_provider, trust_everywhere, trusted_everywhere,
+};

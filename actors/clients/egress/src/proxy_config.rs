@@ -125,7 +125,8 @@ impl ProxyConfig {
             by_port.entry(port).or_default().push(host.trim_end_matches('.'));
         }
         // The matcher only evaluates the list, so its proxy is a placeholder.
-        let matcher = |hosts: &[&str]| Matcher::builder().all("proxy").no(hosts.join(",")).build();
+        let matcher =
+            |hosts: &[&str]| Matcher::builder().all("proxy").no(hosts.join(",")).build_lossy();
         let bypass = by_port.iter().map(|(port, hosts)| (*port, matcher(hosts))).collect();
         Self { bypass, ..self }
     }

@@ -72,6 +72,13 @@ pub fn trusted_everywhere() -> &'static [Vec<u8>] {
     EVERYWHERE.get().unwrap_or(&SYSTEM)
 }
 
+/// Returns the cryptography for TLS clients and servers.
+#[expect(deprecated, reason = "ring has no post-quantum algorithms; see SECURITY.md")]
+#[must_use]
+pub fn tls_provider() -> CryptoProvider {
+    rustls::crypto::ring::default_provider()
+}
+
 /// Returns this crate's TLS configuration for protocols other than HTTP.
 pub fn tls_config(trust: &Trust) -> Result<ClientConfig, SetupError> {
     let mut config = config(trust)?;
@@ -80,7 +87,7 @@ pub fn tls_config(trust: &Trust) -> Result<ClientConfig, SetupError> {
 }
 
 pub(crate) fn config(trust: &Trust) -> Result<ClientConfig, SetupError> {
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(tls_provider());
     let builder = ClientConfig::builder_with_provider(Arc::clone(&provider))
         .with_safe_default_protocol_versions()
         .map_err(|error| SetupError::Client(error.to_string()))?;

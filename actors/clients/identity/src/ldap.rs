@@ -139,7 +139,7 @@ impl Directory {
             let added = roots.add(CertificateDer::from(der.clone()));
             added.map_err(|error| Error::Malformed(format!("invalid CA certificate: {error}")))?;
         }
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = Arc::new(kedge_egress::tls_provider());
         let builder = ClientConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
             .map_err(|error| Error::Malformed(error.to_string()))?;

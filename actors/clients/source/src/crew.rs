@@ -44,7 +44,7 @@ impl Crew {
     pub fn help(self: &Arc<Self>) -> Option<BusyGuard> {
         let most = self.most.load(Ordering::Relaxed);
         let join = |busy| (busy < most).then_some(busy + 1);
-        self.busy.fetch_update(Ordering::Relaxed, Ordering::Relaxed, join).ok()?;
+        self.busy.try_update(Ordering::Relaxed, Ordering::Relaxed, join).ok()?;
         Some(BusyGuard(self.clone()))
     }
 }

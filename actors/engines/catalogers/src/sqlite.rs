@@ -159,8 +159,7 @@ impl<'a> Walk<'_, 'a> {
             _ => return Err("is not a table page"),
         };
         let pointers = page.get(pointers..pointers + count * 2).ok_or("has too many cells")?;
-        let cells =
-            pointers.chunks_exact(2).map(|raw| usize::from(u16::from_be_bytes([raw[0], raw[1]])));
+        let cells = pointers.as_chunks().0.iter().map(|raw| usize::from(u16::from_be_bytes(*raw)));
         if kind == LEAF_TABLE {
             // Continue after a corrupt cell, and report the last error.
             let mut result = Ok(());

@@ -63,7 +63,7 @@ fn after_branch(fix: &str) -> Option<String> {
 
     let parents = branch.trim_end_matches(|c: char| c.is_ascii_digit());
     let next = branch[parents.len()..].parse::<u32>().ok()?.checked_add(1)?;
-    Some(format!("{version}-{parents}{next}")).filter(|_| streams::is_version(fix))
+    streams::is_version(fix).then(|| format!("{version}-{parents}{next}"))
 }
 
 /// Parses the list for one release.

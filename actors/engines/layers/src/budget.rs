@@ -261,7 +261,7 @@ impl Reserve {
 
     pub(crate) fn take(&self, bytes: u64) -> Option<Reservation> {
         let fits = |taken: u64| taken.checked_add(bytes).filter(|taken| *taken <= self.max);
-        let taken = self.taken.fetch_update(Ordering::Relaxed, Ordering::Relaxed, fits);
+        let taken = self.taken.try_update(Ordering::Relaxed, Ordering::Relaxed, fits);
         taken.ok().map(|_| Reservation { taken: self.taken.clone(), bytes })
     }
 }

@@ -177,7 +177,8 @@ fn linear(raw: &str) -> Result<Expression, regex::Error> {
             .build()
     };
     // Compiled alone first, so that an unbalanced parenthesis cannot escape the group.
-    let anywhere = Some(build(raw)?).filter(|_| raw.starts_with(".*"));
+    let alone = build(raw)?;
+    let anywhere = raw.starts_with(".*").then_some(alone);
     Ok(Expression::Linear { at_start: build(&anchored(raw))?, anywhere })
 }
 

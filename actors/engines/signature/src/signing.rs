@@ -8,7 +8,7 @@ use crypto_secretbox::XSalsa20Poly1305;
 use crypto_secretbox::aead::{Aead, KeyInit};
 use kedge_artifact::attachment::{BUNDLE, IN_TOTO};
 use kedge_artifact::digest::Digest;
-use rcgen::{KeyPair, PublicKeyData};
+use rcgen::{KeyPair, PKCS_ECDSA_P256_SHA256, PublicKeyData};
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
 use sigstore_verify::types::dsse::pae;
@@ -29,7 +29,9 @@ pub struct Signed {
 impl SigningKey {
     /// Creates an ECDSA P-256 key.
     pub fn generate() -> Result<Self, Error> {
-        KeyPair::generate().map(Self).map_err(|error| Error::PrivateKey(error.to_string()))
+        KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)
+            .map(Self)
+            .map_err(|error| Error::PrivateKey(error.to_string()))
     }
 
     #[must_use]

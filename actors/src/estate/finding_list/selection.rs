@@ -214,7 +214,7 @@ fn coverage<'a>(
     let mut subjects: BTreeMap<(&str, PackageKind, &str, Option<&str>), Numbers> = BTreeMap::new();
     for candidate in candidates {
         let record = &candidate.entry.record;
-        let version = Some(record.version.as_str()).filter(|_| scope == Scope::Asset);
+        let version = (scope == Scope::Asset).then_some(record.version.as_str());
         let key = (record.id.as_str(), record.kind, record.package.as_str(), version);
         *subjects.entry(key).or_default() |= candidate.assets();
     }

@@ -94,7 +94,7 @@ pub(super) struct ServerLimits {
 /// Reads settings (RFC 9113, 6.5.2).
 pub(super) fn allowed(settings: &[u8]) -> Result<ServerLimits> {
     let mut allowed = ServerLimits { body_bytes: 65_535, streams: u32::MAX };
-    for setting in settings.chunks_exact(6) {
+    for setting in settings.as_chunks::<6>().0 {
         let value = number(&setting[2..]);
         match number(&setting[..2]) {
             1 => ensure!(value >= TABLE_BYTES, "header table of {value} bytes is too small"),

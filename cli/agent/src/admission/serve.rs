@@ -18,7 +18,6 @@ use rustls::ServerConfig;
 use rustls_pki_types::pem::PemObject as _;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 use serde_json::json;
-use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -133,7 +132,7 @@ fn config(certificate: &Path, key: &Path) -> Result<Arc<ServerConfig>, ServerErr
         .and_then(|all| all.collect::<Result<Vec<_>, _>>())
         .map_err(|error| bad(certificate, error.to_string()))?;
     let own = PrivateKeyDer::from_pem_file(key).map_err(|error| bad(key, error.to_string()))?;
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(kedge_egress::tls_provider());
     let builder =
         ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
     let mut config = builder
@@ -157,7 +156,7 @@ async fn handle_connection(
     };
     let service = service_fn(move |request| {
         let handler = handler.clone();
-        async move { Ok::<_, Infallible>(answer(&handler, request).await) }
+        async move { Ok::<_, !>(answer(&handler, request).await) }
     });
     let builder = Builder::new(TokioExecutor::new());
 

@@ -9,7 +9,6 @@ use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use hyper_util::server::conn::auto::Builder;
 use kedge_api::kedge::admission::{PATH_ANNOTATION, agent_path};
-use std::convert::Infallible;
 use std::task::Poll;
 use tokio::net::TcpListener;
 
@@ -36,7 +35,7 @@ async fn advance(duration: Duration) {
 async fn respond(
     mock: Arc<Mutex<Mock>>,
     request: http::Request<Incoming>,
-) -> Result<http::Response<Full<Bytes>>, Infallible> {
+) -> Result<http::Response<Full<Bytes>>, !> {
     mock.lock().paths.push(request.uri().path().to_owned());
     request.into_body().collect().await.unwrap();
     let delay = mock.lock().delay;
@@ -122,10 +121,9 @@ impl Rig {
 
     /// Sends a body that must not be read.
     async fn post_unread(&self, path: &str, length: usize) -> StatusCode {
-        let unread =
-            futures::stream::poll_fn(|_| -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
-                panic!("the body was read")
-            });
+        let unread = futures::stream::poll_fn(|_| -> Poll<Option<Result<Frame<Bytes>, !>>> {
+            panic!("the body was read")
+        });
         let request = http::Request::post(path).header("content-length", length);
         self.desk.answer(request.body(StreamBody::new(unread)).unwrap()).await.0
     }

@@ -214,7 +214,8 @@ mod tests {
 
     #[test]
     fn a_client_key_must_match_its_certificate() {
-        let [own, other] = [(); 2].map(|()| rcgen::KeyPair::generate().unwrap());
+        let [own, other] =
+            [(); 2].map(|()| rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap());
         let chain = rcgen::CertificateParams::default().self_signed(&own).unwrap().pem();
         assert!(ClientIdentity::from_pem(&chain, &own.serialize_pem()).is_ok());
         let error = |chain: &str, key: &str| ClientIdentity::from_pem(chain, key).unwrap_err();

@@ -100,7 +100,7 @@ pub(crate) async fn run(
     if install && previous.is_none() {
         store.set_on_demand(on_demand.as_ref()).map_err(store_failure)?;
     }
-    let partial = Some(&store).filter(|_| install && !args.force);
+    let partial = (install && !args.force).then_some(&store);
     let outcome = match copy {
         Some(copy) if args.shared.feeds_fallback && !is_offline(args.offline) => {
             sync::pull_or_run(session, &options, &*copy, previous).await?

@@ -121,7 +121,7 @@ pub(crate) async fn add(session: &Session, args: AddArgs) -> Result<Exit, Failur
 }
 
 /// Completes a platform that names only the architecture or only the operating system.
-pub(super) fn platform(text: &str) -> Result<String, std::convert::Infallible> {
+pub(super) fn platform(text: &str) -> Result<String, !> {
     let architecture = |name| match name {
         "x86_64" => "amd64",
         "aarch64" => "arm64",

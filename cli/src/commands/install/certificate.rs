@@ -2,7 +2,7 @@
 
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
-    Issuer, KeyPair, KeyUsagePurpose, date_time_ymd,
+    Issuer, KeyPair, KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, date_time_ymd,
 };
 use std::time::{Duration, SystemTime};
 
@@ -23,13 +23,13 @@ pub(super) struct ServiceCertificate {
 /// Generates a CA and uses it to sign a certificate for the Service `name` in `namespace`.
 pub(super) fn issue(name: &str, namespace: &str) -> Result<ServiceCertificate, rcgen::Error> {
     let host = format!("{name}.{namespace}.svc");
-    let authority_key = KeyPair::generate()?;
+    let authority_key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?;
     let mut authority = params(&format!("{name} authority"), Vec::new())?;
     authority.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     authority.key_usages = vec![KeyUsagePurpose::KeyCertSign];
     let authority_pem = authority.self_signed(&authority_key)?.pem();
 
-    let key = KeyPair::generate()?;
+    let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?;
     let mut own = params(name, vec![format!("{host}.cluster.local"), host])?;
     own.key_usages = vec![KeyUsagePurpose::DigitalSignature];
     own.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
@@ -64,7 +64,7 @@ mod tests {
 
     #[test]
     fn certificate_is_valid_only_for_the_service() {
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = Arc::new(kedge_egress::tls_provider());
         let (issued, other) = (issue("agent", "safe").unwrap(), issue("agent", "safe").unwrap());
         let own = der(&issued.certificate);
         let is_trusted = |authority: &str, host: &'static str| {

@@ -46,7 +46,7 @@ fn a_certificate_names_its_node_for_thirty_days() {
 #[test]
 fn names_have_one_spelling() {
     let authority = authority();
-    let key = rcgen::KeyPair::generate().unwrap();
+    let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     let check = |names: &[&str], expect: Option<u64>| {
         let names: Vec<String> = names.iter().map(|&name| name.to_owned()).collect();
         let certificate = rcgen::CertificateParams::new(names).unwrap().self_signed(&key).unwrap();
@@ -77,7 +77,7 @@ fn names_have_one_spelling() {
 fn of_a_request_only_a_proven_key_is_taken() {
     let authority = authority();
     // The request claims to be a CA and another node.
-    let pair = rcgen::KeyPair::generate().unwrap();
+    let pair = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     let mut params = rcgen::CertificateParams::new(vec!["node-1.evil".to_owned()]).unwrap();
     params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
     params.key_usages = vec![rcgen::KeyUsagePurpose::KeyCertSign];

@@ -294,7 +294,7 @@ impl Slot {
                 // A connection counts as a failure until it delivers a response.
                 state.failures = state.failures.saturating_add(1);
                 let retry_at = Instant::now() + RECONNECT.after(state.failures);
-                state.retry_at = Some(retry_at).filter(|_| state.failures > 1);
+                state.retry_at = (state.failures > 1).then_some(retry_at);
                 state.current = Some(Arc::new(connection));
             }
             Err(reason) => {

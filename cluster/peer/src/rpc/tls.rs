@@ -127,7 +127,8 @@ impl Configs {
 
 const VERSIONS: &[&rustls::SupportedProtocolVersion] = &[&rustls::version::TLS13];
 
-fn provider() -> Arc<CryptoProvider> {
+#[expect(deprecated, reason = "ring has no post-quantum algorithms; see SECURITY.md")]
+pub(super) fn provider() -> Arc<CryptoProvider> {
     Arc::new(ring::default_provider())
 }
 

@@ -280,7 +280,7 @@ impl Listing {
         counts: RepositoryCounts,
     ) -> AssetRow {
         let (asset, containers) = (state.asset, self.containers(state.asset));
-        let risk = Some(risk).filter(|_| state.progress == Progress::Checked);
+        let risk = (state.progress == Progress::Checked).then_some(risk);
         let namespaces = self.assets.namespaces.as_ref().filter(|_| containers > 0);
         let places = namespaces.and_then(|all| all.get(&asset.digest)).into_iter().flatten();
         let places = places.filter(|place| place.is_running);

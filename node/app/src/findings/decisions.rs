@@ -307,7 +307,7 @@ async fn revoke_decision(
 
 /// Another user's edit of a pending decision does not make its creator a second user.
 fn requesters(row: &Decision) -> Vec<&str> {
-    let creator = Some(&row.created_by).filter(|_| row.status == Status::Pending);
+    let creator = (row.status == Status::Pending).then_some(&row.created_by);
     row.request.iter().map(|request| &request.by).chain(creator).map(String::as_str).collect()
 }
 

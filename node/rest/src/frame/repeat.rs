@@ -36,7 +36,7 @@ pub(crate) fn key(route: &Route, headers: &HeaderMap) -> Result<Option<String>, 
         return Err(Failure::malformed(text));
     }
     // An idempotent operation needs no key, so its body need not be buffered.
-    Ok(Some(key.to_owned()).filter(|_| route.repeat == Repeat::WithKey))
+    Ok((route.repeat == Repeat::WithKey).then(|| key.to_owned()))
 }
 
 /// Runs the handler so that a retry has no further effect.

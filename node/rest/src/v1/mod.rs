@@ -87,7 +87,7 @@ async fn refused(inner: &Router, login: &HeaderMap) -> Option<Response> {
 }
 
 async fn ask(inner: &Router, request: Request) -> Response {
-    // The router's error type is `Infallible`.
+    // The router's error type is `!`.
     inner.clone().oneshot(request).await.unwrap_or_else(|never| match never {})
 }
 

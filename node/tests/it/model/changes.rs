@@ -305,7 +305,7 @@ impl Scenario {
         self.world.policy = Policy {
             has_lenient_tag: self.random.coin(),
             maps_only_apps: self.below(3) == 0,
-            allowlist_item: Some(allowlist_item).filter(|_| self.random.coin()),
+            allowlist_item: self.random.coin().then_some(allowlist_item),
             denylisted: denylisted.filter(|_| self.below(4) == 0),
         };
 

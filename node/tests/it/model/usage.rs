@@ -27,7 +27,8 @@ impl Scenario {
     }
 
     pub(super) async fn declare(&mut self) {
-        self.world.declared = Some(self.pick_build()).filter(|_| self.below(4) > 0);
+        let build = self.pick_build();
+        self.world.declared = (self.below(4) > 0).then_some(build);
         self.note(format!("{:?}", self.world.declared));
         self.report_workloads().await;
     }

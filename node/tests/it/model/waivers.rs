@@ -81,7 +81,8 @@ impl Scenario {
             }
         };
 
-        let expires = Some(self.pick_hour()).filter(|_| self.random.coin());
+        let hour = self.pick_hour();
+        let expires = self.random.coin().then_some(hour);
         let request = json!({"subject": subject, "reason": "not reachable",
             "expires_at": expires.map(|hour| self.expiry(hour))});
         if self.world.requires_approval {
@@ -111,7 +112,8 @@ impl Scenario {
             asset.id, name.repository
         );
 
-        let expires = Some(self.pick_hour()).filter(|_| self.random.coin());
+        let hour = self.pick_hour();
+        let expires = self.random.coin().then_some(hour);
         let request = json!({"selection": {"filter": filter}, "action": "accept", "scope": word,
             "reason": "not reachable", "expires_at": expires.map(|hour| self.expiry(hour))});
         let added = self.post("/kedge/v1/decisions", &request).await;

@@ -83,7 +83,6 @@ fn exchange(
 }
 
 /// The child's side of [`call`]. Call it first in `main` and exit with its code.
-#[must_use]
 pub fn serve(work: fn(Vec<u8>) -> Vec<u8>) -> ExitCode {
     let served = receive().and_then(|input| {
         let mut stdout = io::stdout().lock();

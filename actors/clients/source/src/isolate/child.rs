@@ -34,13 +34,11 @@ pub struct ChildLayer {
 pub type ReadLayer = fn(ChildLayer) -> Result<LayerFacts, LayerError>;
 
 /// The entry point of a child process. Call it first in `main` and exit with its code.
-#[must_use]
 pub fn run() -> ExitCode {
     run_with(read)
 }
 
 /// Like [`run`], with a custom layer reader. Tests use it to make a child crash.
-#[must_use]
 pub fn run_with(read: ReadLayer) -> ExitCode {
     std::panic::set_hook(Box::new(|panic| {
         let place = panic.location().map(ToString::to_string).unwrap_or_default();

@@ -34,7 +34,8 @@ fn pe_sections(head: &[u8]) -> Option<(&[u8], impl Iterator<Item = &[u8]>)> {
     let count = usize::from(u16_at(header, 6, Order::Little)?);
     let optional_bytes = usize::from(u16_at(header, 20, Order::Little)?);
     let (optional, table) = header.get(24..)?.split_at_checked(optional_bytes)?;
-    Some((optional, table.chunks_exact(40).take(count)))
+    let (sections, _) = table.as_chunks::<40>();
+    Some((optional, sections.iter().take(count).map(|raw| raw.as_slice())))
 }
 
 /// Returns a section's address relative to the image base, its file offset and its size.
@@ -95,8 +96,8 @@ fn mach_o_segments(head: &[u8]) -> impl Iterator<Item = &[u8]> {
 
 fn segment_audit_section(command: &[u8]) -> Option<Range<u64>> {
     let sections = command.get(MACH_O_SEGMENT_BYTES..)?;
-    let mut sections = sections.chunks_exact(MACH_O_SECTION_BYTES);
-    let section = sections.find(|raw| raw.starts_with(AUDIT_SECTION))?;
+    let (sections, _) = sections.as_chunks::<MACH_O_SECTION_BYTES>();
+    let section = sections.iter().find(|raw| raw.starts_with(AUDIT_SECTION))?;
     let size = u64_at(section, 40, Order::Little)?;
     let offset = u64::from(u32_at(section, 48, Order::Little)?);
     Some(offset..offset.checked_add(size)?)

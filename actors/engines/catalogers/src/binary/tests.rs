@@ -492,7 +492,7 @@ fn damaged_programs_never_panic() {
         rust_program(true, false, &zlib(audit().as_bytes(), 9)),
     ];
     let noise = filler(200_000);
-    let mut noise = noise.chunks_exact(4).map(|raw| u32::from_le_bytes(raw.try_into().unwrap()));
+    let mut noise = noise.as_chunks().0.iter().copied().map(u32::from_le_bytes);
     let mut below = |bound: usize| noise.next().unwrap() as usize % bound;
     for bytes in programs {
         for _ in 0..60 {

@@ -69,8 +69,9 @@ fn gem(line: &str) -> Option<(&str, String)> {
     }
 
     let parts: Vec<&str> = line.split(['"', '\'']).collect();
-    let arguments = parts.get(2..)?.chunks_exact(2).take_while(|pair| pair[0].trim() == ",");
-    let clauses: Vec<&str> = arguments.map(|pair| pair[1]).collect();
+    let (pairs, _) = parts.get(2..)?.as_chunks();
+    let arguments = pairs.iter().take_while(|[separator, _]| separator.trim() == ",");
+    let clauses: Vec<&str> = arguments.map(|[_, clause]| *clause).collect();
 
     Some((parts[1], clauses.join(", ")))
 }

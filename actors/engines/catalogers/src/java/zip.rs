@@ -216,9 +216,13 @@ fn parse_member(bytes: &[u8]) -> Option<(Member<'_>, usize)> {
     let (mut compressed, size, mut local) = (long(20)?, long(24)?, long(42)?);
     if [compressed, size, local].contains(&0xffff_ffff) {
         // The extra field holds only the values that overflowed, in this order.
-        let mut wide = zip64_extra(extra).unwrap_or_default().chunks_exact(8);
+        let mut wide = zip64_extra(extra).unwrap_or_default().as_chunks().0.iter();
         let mut take = |value: u64| -> Option<u64> {
-            if value == 0xffff_ffff { u64_at(wide.next()?, 0, Order::Little) } else { Some(value) }
+            if value == 0xffff_ffff {
+                wide.next().copied().map(u64::from_le_bytes)
+            } else {
+                Some(value)
+            }
         };
         let _size = take(size)?;
         compressed = take(compressed)?;

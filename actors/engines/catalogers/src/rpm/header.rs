@@ -123,7 +123,7 @@ impl<'a> Header<'a> {
         let data_end = data_start + data_bytes as usize;
         let data = blob.get(data_start..data_end).ok_or_else(|| cut(data_end as u64))?;
         let mut header = Self { entries: [None; tag::ALL.len()], data };
-        for raw in blob[8..data_start].chunks_exact(ENTRY_BYTES) {
+        for raw in blob[8..data_start].as_chunks::<ENTRY_BYTES>().0 {
             let word = |index: usize| u32_at(raw, index * 4, Order::Big).unwrap_or(0);
             let Some(slot) = slot(word(0)) else { continue };
             let entry = Entry { kind: word(1), offset: word(2), count: word(3) };
@@ -180,7 +180,8 @@ impl<'a> Header<'a> {
         let count = u32_at(blob, 0, Order::Big)? as usize;
         let index = blob.get(8..8 + count * ENTRY_BYTES)?;
         let word = |raw: &[u8], at: usize| u32_at(raw, at * 4, Order::Big).unwrap_or(0);
-        let raw = index.chunks_exact(ENTRY_BYTES).rfind(|raw| word(raw, 0) == tag)?;
+        let (entries, _) = index.as_chunks::<ENTRY_BYTES>();
+        let raw = entries.iter().rfind(|raw| word(*raw, 0) == tag)?;
         let entry = Entry { kind: word(raw, 1), offset: word(raw, 2), count: word(raw, 3) };
         (kinds.contains(&entry.kind) && self.check(tag, entry).is_ok()).then_some(entry)
     }

@@ -68,7 +68,7 @@ fn slots(bytes: &[u8], damaged: &mut dyn FnMut(NdbError)) -> Result<Vec<Slot>, N
     let table = slice(bytes, 0, table_bytes).filter(|_| pages > 0);
     let table = table.ok_or(NdbError::Header("slot pages are missing"))?;
     let mut found = Vec::new();
-    for (number, raw) in table[HEADER_BYTES..].chunks_exact(SLOT_BYTES).enumerate() {
+    for (number, raw) in table[HEADER_BYTES..].as_chunks::<SLOT_BYTES>().0.iter().enumerate() {
         let word = |index: usize| u32_at(raw, index * 4, Order::Little).unwrap_or(0);
         if !raw.starts_with(b"Slot") {
             damaged(NdbError::Slot(number + HEADER_BYTES / SLOT_BYTES));

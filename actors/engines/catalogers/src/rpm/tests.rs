@@ -289,7 +289,7 @@ fn ndb_file(blobs: &[Vec<u8>]) -> Vec<u8> {
     let word = |value: usize| (value as u32).to_le_bytes();
     let mut file = [b"RpmP".as_slice(), &word(0), &word(7), &word(1), &[0; 16]].concat();
     file.resize(4096, 0);
-    for slot in file[32..].chunks_exact_mut(16) {
+    for slot in file[32..].as_chunks_mut::<16>().0 {
         slot[..4].copy_from_slice(b"Slot");
     }
     for (index, blob) in blobs.iter().enumerate().rev() {
@@ -351,12 +351,10 @@ fn sqlite_page_cycles_terminate() {
 fn sqlite_cells_that_share_a_row_cannot_multiply_it() {
     let mut file = fixture!("rpmdb.sqlite.zst");
     // Point many cells of every leaf page at that page's first row.
-    for page in file.chunks_exact_mut(4096).skip(1).filter(|page| page[0] == 0x0d) {
+    for page in file.as_chunks_mut::<4096>().0.iter_mut().skip(1).filter(|page| page[0] == 0x0d) {
         let first = [page[8], page[9]];
         page[3..5].copy_from_slice(&2000u16.to_be_bytes());
-        for pointer in page[8..8 + 4000].chunks_exact_mut(2) {
-            pointer.copy_from_slice(&first);
-        }
+        page[8..8 + 4000].as_chunks_mut().0.fill(first);
     }
     let size = file.len();
     let found = read("var/lib/rpm/rpmdb.sqlite", &file);
@@ -367,7 +365,7 @@ fn sqlite_cells_that_share_a_row_cannot_multiply_it() {
 #[test]
 fn berkeley_overflow_cycles_terminate() {
     let mut file = fixture!("Packages-le512.zst");
-    for page in file.chunks_exact_mut(512).filter(|page| page[25] == 7) {
+    for page in file.as_chunks_mut::<512>().0.iter_mut().filter(|page| page[25] == 7) {
         let own: [u8; 4] = page[8..12].try_into().unwrap();
         page[16..20].copy_from_slice(&own);
     }

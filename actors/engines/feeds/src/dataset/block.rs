@@ -62,8 +62,8 @@ impl BlockEntry {
     pub(super) fn encode(&self) -> [u8; ENTRY_BYTES as usize] {
         let mut bytes = [0; ENTRY_BYTES as usize];
         let numbers = [self.heads, self.texts].map(|half| [half.packed, half.unpacked, half.check]);
-        for (place, number) in bytes.chunks_exact_mut(4).zip(numbers.as_flattened()) {
-            place.copy_from_slice(&number.to_le_bytes());
+        for (place, number) in bytes.as_chunks_mut().0.iter_mut().zip(numbers.as_flattened()) {
+            *place = number.to_le_bytes();
         }
         bytes[24..].copy_from_slice(&self.digest);
         bytes

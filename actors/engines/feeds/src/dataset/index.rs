@@ -154,9 +154,9 @@ impl Index {
         // Bounded by the file's own length, checked above.
         let mut directory = vec![0; start as usize - 4];
         reader.read_at(span.offset + 4, &mut directory)?;
-        let entries = directory.chunks_exact(ENTRY_BYTES);
-        let offsets: Vec<u32> = entries.clone().map(|entry| u32_at(entry, 0)).collect();
-        let filters = entries.map(|entry| u64_at(entry, 4)).collect();
+        let (entries, _) = directory.as_chunks::<ENTRY_BYTES>();
+        let offsets: Vec<u32> = entries.iter().map(|entry| u32_at(entry, 0)).collect();
+        let filters = entries.iter().map(|entry| u64_at(entry, 4)).collect();
         let data = Span { offset: span.offset + start, length: span.length - start };
         let last = offsets.last().copied().map_or(0, u64::from);
         if !offsets.is_sorted() || last > data.length {

@@ -167,8 +167,8 @@ impl Segment {
         // The allocation is bounded by the block table, which is within the file.
         let mut bytes = vec![0; length as usize];
         self.reader.read_at(table.offset + start, &mut bytes)?;
-        let entries = bytes.chunks_exact(ENTRY_BYTES as usize);
-        Ok(entries.map(|entry| BlockEntry::decode(entry).digest).collect())
+        let (entries, _) = bytes.as_chunks::<{ ENTRY_BYTES as usize }>();
+        Ok(entries.iter().map(|entry| BlockEntry::decode(entry).digest).collect())
     }
 
     fn place(&self, number: u32) -> Result<(u64, Half, Half), DatasetError> {
@@ -294,7 +294,8 @@ fn read_blocks(
         let length = (table.length - at).min(ENTRY_BYTES * 4096);
         let mut bytes = vec![0; length as usize];
         reader.read_at(table.offset + at, &mut bytes)?;
-        for entry in bytes.chunks_exact(ENTRY_BYTES as usize).map(BlockEntry::decode) {
+        let (entries, _) = bytes.as_chunks::<{ ENTRY_BYTES as usize }>();
+        for entry in entries.iter().map(|entry| BlockEntry::decode(entry)) {
             blocks.push((offset, entry.heads, entry.texts));
             offset += entry.packed();
         }

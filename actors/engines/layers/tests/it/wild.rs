@@ -70,7 +70,7 @@ proptest! {
             let at = at.index(bytes.len());
             bytes[at] = value;
         }
-        for block in bytes.chunks_exact_mut(512) {
+        for block in bytes.as_chunks_mut::<512>().0 {
             if block[257..262] == *b"ustar" {
                 block[148..156].fill(b' ');
                 let sum: u32 = block.iter().map(|byte| u32::from(*byte)).sum();

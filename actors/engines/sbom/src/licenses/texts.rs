@@ -174,7 +174,7 @@ fn words(text: &str) -> Vec<Word> {
     let mut hash = 0_u64;
     let mut start = 0;
 
-    for (at, byte) in text.bytes().chain([b' ']).enumerate() {
+    for (at, byte) in text.bytes().chain(*b" ").enumerate() {
         if byte.is_ascii_alphabetic() {
             hash = (hash ^ u64::from(byte | 0x20)).wrapping_mul(0x0100_0000_01b3);
             continue;

@@ -249,7 +249,7 @@ mod tests {
 
     /// A group in which one key has these numbers of open and accepted findings.
     fn group(team: &str, assets: &[u64], open: u32, accepted: u32) -> Group {
-        let counts = Some(Count { key: 1, open, accepted }).filter(|_| open + accepted > 0);
+        let counts = (open + accepted > 0).then_some(Count { key: 1, open, accepted });
         Group {
             team: team.to_owned(),
             repository: "app".to_owned(),

@@ -3,7 +3,6 @@
 use crate::limits::{ADMISSION_ACCOUNT_BYTES_MAX, ADMISSION_NAMES_MAX};
 use kedge_model::tokens::AccountName;
 use quick_cache::sync::Cache;
-use std::convert::Infallible;
 use std::sync::Arc;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
@@ -28,7 +27,7 @@ impl Default for ReviewBudgets {
 impl ReviewBudgets {
     pub(super) fn for_account(&self, account: &AccountName) -> ReviewBudget {
         let full = || ReviewBudget(Arc::new(Semaphore::new(ADMISSION_ACCOUNT_BYTES_MAX)));
-        let Ok(budget) = self.0.get_or_insert_with(account, || Ok::<_, Infallible>(full()));
+        let Ok(budget) = self.0.get_or_insert_with(account, || Ok::<_, !>(full()));
         budget
     }
 }

@@ -10,7 +10,6 @@ use kedge_model::scan::Scan;
 use kedge_model::tokens::AccountName;
 use kedge_state::account::AccountKey;
 use quick_cache::sync::Cache;
-use std::convert::Infallible;
 use std::sync::Arc;
 use tokio::sync::{Mutex, watch};
 use tokio::task::JoinHandle;
@@ -70,7 +69,7 @@ impl Lookups {
 
     fn get_or_insert(&self, scan: &Scan) -> Lookup {
         let Ok(lookup) =
-            self.pending.get_or_insert_with(&key(scan), || Ok::<_, Infallible>(Lookup::default()));
+            self.pending.get_or_insert_with(&key(scan), || Ok::<_, !>(Lookup::default()));
         lookup
     }
 }

@@ -11,7 +11,6 @@ use kedge_state::row::StateError;
 use parking_lot::Mutex;
 use quick_cache::sync::Cache;
 use std::collections::BTreeSet;
-use std::convert::Infallible;
 use std::ops::Bound;
 use std::sync::Arc;
 
@@ -25,7 +24,7 @@ impl Default for Accounts {
 
 impl Accounts {
     pub(super) fn of(&self, account: &AccountKey) -> Arc<Mutex<UnfinishedJobs>> {
-        let Ok(jobs) = self.0.get_or_insert_with(account, || Ok::<_, Infallible>(Arc::default()));
+        let Ok(jobs) = self.0.get_or_insert_with(account, || Ok::<_, !>(Arc::default()));
         jobs
     }
 }
