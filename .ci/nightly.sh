@@ -108,7 +108,7 @@ for_each_part() { # FUNCTION
   $part simulation '' '' simulate "${SEEDS:-1000..3000}"
   $part failpoints '' '' release_test --workspace --test failpoints \
     --features kedge-storage/failpoints,kedge-cluster/failpoints
-  $part feeds '' '' release_test KEDGE_TEST_KILLS=200 -p kedge-fetch --test it kill::
+  $part feeds '' '' release_test KEDGE_TEST_KILLS=200 --workspace --test it kill::
 
   # Separate builds.
   $part fuzz '' 'cargo-fuzz c++' fuzz/run.sh "${FUZZ_S:-60}"
