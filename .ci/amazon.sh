@@ -17,7 +17,7 @@ if [ -z "${VENV:-}" ]; then
   VENV=$work/venv
   { python3 -m venv "$VENV" && "$VENV/bin/pip" install --quiet 'moto[server]==5.*'; } >"$work/pip.log" 2>&1 || exit 75
 fi
-cc -shared -fPIC -O1 -o "$work/clock.so" .ci/amazon/clock.c
+cc -std=gnu23 -shared -fPIC -O1 -o "$work/clock.so" .ci/amazon/clock.c
 export CLOCK_FILE=$work/clock
 printf '\0\0\0\0\0\0\0\0' >"$CLOCK_FILE"
 

@@ -53,7 +53,7 @@ if [ -z "${VENV:-}" ]; then
 fi
 "$VENV/bin/mypy" --strict --no-error-summary --cache-dir "$work/mypy" .ci/browser/*.py
 
-if ! timeout 120 npm install --prefix "$work" --ignore-scripts axe-core@4.14.1 typescript@5 >"$work/log" 2>&1; then
+if ! timeout 120 npm install --prefix "$work" --ignore-scripts axe-core@4.14.2 typescript@7 >"$work/log" 2>&1; then
   echo "!!! SKIPPED: npm cannot install axe-core and typescript; check npm's registry settings"
   exit 75
 fi

@@ -16,7 +16,7 @@ if ! python3 -m venv "$work/venv" >"$work/log" 2>&1 ||
 fi
 
 mapfile -t scripts < <(git ls-files '*.py' | grep -vxFf .ci/python/unchecked.txt)
-"$work/venv/bin/ruff" check --quiet --no-cache --isolated --select E4,E7,E9,F,B "${scripts[@]}"
+"$work/venv/bin/ruff" check --quiet --no-cache --isolated --target-version py315 --select E4,E7,E9,F,B "${scripts[@]}"
 mapfile -t typed < <(printf '%s\n' "${scripts[@]}" | grep -v '^\.ci/browser/')
 "$work/venv/bin/mypy" --strict --follow-imports silent --allow-untyped-calls --no-error-summary \
   --cache-dir "$work/mypy" "${typed[@]}"

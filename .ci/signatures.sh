@@ -24,7 +24,7 @@ cp .ci/signatures/registry.go "$work/go"
 (
   cd "$work/go"
   go mod init registry
-  go get github.com/google/go-containerregistry/pkg/registry@v0.20.7
+  go get github.com/google/go-containerregistry/pkg/registry@v0.22.1
   go build
   go build -o sigstore "$repo/.ci/signatures/sigstore.go"
 ) >"$work/go.log" 2>&1

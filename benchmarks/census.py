@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Checks real CVE records of popular programs: affected releases must be reported, and fixed releases must not.
 
-needs: Python 3.11, and a directory DATA with:
+needs: Python 3.15, and a directory DATA with:
   records.jsonl        one `cve` object of NVD's API 2.0 on each line, with `affected` and any `configurations`
   secdb/edge/          main.json and community.json of Alpine's security database
   nvd-data-overrides/, vulndb/, security-wg/, curl-www/, nginx.org/, release-metadata/, release-data/

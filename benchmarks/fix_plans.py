@@ -10,8 +10,6 @@ that the plan adds to each scan. If all projects ran, it updates the fix plan se
 installed packages are vulnerable, and the script does not run the projects.
 """
 
-from __future__ import annotations
-
 import hashlib
 import io
 import json

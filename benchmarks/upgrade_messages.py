@@ -189,7 +189,7 @@ class Cluster:
         """Restarts all nodes as if they had been stopped for `SILENCE_S`."""
         library = self.folder / "clock.so"
         source = Path(__file__).with_name("year_clock.c")
-        subprocess.run(["cc", "-O2", "-shared", "-fPIC", "-o", library, source, "-ldl"], check=True)
+        subprocess.run(["cc", "-std=gnu23", "-O2", "-shared", "-fPIC", "-o", library, source, "-ldl"], check=True)
 
         for node in self.nodes:
             self.stop(node)

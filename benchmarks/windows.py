@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Checks real CVE records of Windows Server: earlier versions must be reported, and fixed versions must not.
 
-needs: Python 3.11, git, and:
+needs: Python 3.15, git, and:
   RECORDS        a file with one `cve` object of NVD's API 2.0 on each line
   RUNNER_IMAGES  a clone of github.com/actions/runner-images, whose history has real versions with dates
 

@@ -91,7 +91,7 @@ class Clock:
 
     def __init__(self, work: pathlib.Path, client: Client) -> None:
         library, file = work / "clock.so", work / "clock"
-        subprocess.run(["cc", "-O2", "-shared", "-fPIC", "-o", library, HERE / "year_clock.c", "-ldl"], check=True)
+        subprocess.run(["cc", "-std=gnu23", "-O2", "-shared", "-fPIC", "-o", library, HERE / "year_clock.c", "-ldl"], check=True)
         file.write_bytes(bytes(16))
         with file.open("r+b") as opened:
             self.jump = (ctypes.c_int64 * 2).from_buffer(mmap.mmap(opened.fileno(), 0))

@@ -31,7 +31,7 @@ __attribute__((constructor)) static void load(void) {
     real_clock = dlsym(RTLD_NEXT, "clock_gettime");
     real_syscall = dlsym(RTLD_NEXT, "syscall");
     int file = open(getenv("YEAR_CLOCK"), O_RDONLY);
-    jump = mmap(NULL, sizeof *jump, PROT_READ, MAP_SHARED, file, 0);
+    jump = mmap(nullptr, sizeof *jump, PROT_READ, MAP_SHARED, file, 0);
     if (jump == MAP_FAILED) abort();
     close(file);
 }

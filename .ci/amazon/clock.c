@@ -16,7 +16,7 @@ static time_t ahead(void) {
     const char *path = getenv("CLOCK_FILE");
     int file = path ? open(path, O_RDONLY | O_CLOEXEC) : -1;
     if (file < 0) return 0;
-    void *found = mmap(NULL, sizeof *seconds, PROT_READ, MAP_SHARED, file, 0);
+    void *found = mmap(nullptr, sizeof *seconds, PROT_READ, MAP_SHARED, file, 0);
     close(file);
     if (found == MAP_FAILED) return 0;
     seconds = found;

@@ -156,8 +156,8 @@ static int open_file(int at, const char *path, int flags, mode_t mode) {
   if (fd >= 0 && !fstat(fd, &it) && S_ISREG(it.st_mode)) {
     remember(&it);
     struct head head = {.op = existed ? LENGTH : CREATE, .file = it.st_ino, .mode = it.st_mode & 07777};
-    if (!existed) append(head, name, NULL);
-    else if (flags & O_TRUNC) append(head, NULL, NULL);
+    if (!existed) append(head, name, nullptr);
+    else if (flags & O_TRUNC) append(head, nullptr, nullptr);
   }
   errno = before;
   pthread_mutex_unlock(&lock);
@@ -189,7 +189,7 @@ static void wrote(int fd, uint64_t file, const struct iovec *parts, ssize_t done
   for (; done > 0; parts++) {
     ssize_t length = (ssize_t)parts->iov_len < done ? (ssize_t)parts->iov_len : done;
     struct head head = {.op = WRITE, .file = file, .at = offset, .second_bytes = length};
-    if (length) append(head, NULL, parts->iov_base);
+    if (length) append(head, nullptr, parts->iov_base);
     offset += length;
     done -= length;
   }
@@ -226,7 +226,7 @@ EXPORT ssize_t pwritev64(int fd, const struct iovec *parts, int count, off64_t a
 static int set_length(int fd, uint64_t file, int outcome) {
   struct stat it;
   int before = errno;
-  if (!fstat(fd, &it)) append((struct head){.op = LENGTH, .file = file, .at = it.st_size}, NULL, NULL);
+  if (!fstat(fd, &it)) append((struct head){.op = LENGTH, .file = file, .at = it.st_size}, nullptr, nullptr);
   errno = before;
   return outcome;
 }
@@ -326,7 +326,7 @@ EXPORT int fchmod(int fd, mode_t mode) {
   path_of(fd, path);
   if (!inside(path)) return outcome;
   pthread_mutex_lock(&lock);
-  append((struct head){.op = MODE, .mode = mode & 07777}, path, NULL);
+  append((struct head){.op = MODE, .mode = mode & 07777}, path, nullptr);
   pthread_mutex_unlock(&lock);
   return outcome;
 }
@@ -341,9 +341,9 @@ static int synced(int fd, long call) {
   int outcome = syscall(call, fd), before = errno;
   path_of(fd, path);
   if (!outcome && inside(path) && S_ISDIR(it.st_mode))
-    append((struct head){.op = SYNC_DIR, .at = before_it}, path, NULL);
+    append((struct head){.op = SYNC_DIR, .at = before_it}, path, nullptr);
   else if (!outcome && S_ISREG(it.st_mode) && inside(path))
-    append((struct head){.op = SYNC_FILE, .file = it.st_ino, .at = before_it}, NULL, NULL);
+    append((struct head){.op = SYNC_FILE, .file = it.st_ino, .at = before_it}, nullptr, nullptr);
   errno = before;
   return outcome;
 }

@@ -27,9 +27,9 @@ use kedge_rig::random::Random;
 pub fn build(folder: &Path) -> Result<PathBuf> {
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("powerloss/shim.c");
     let library = folder.join("powerloss.so");
-    let flags = ["-O2", "-Wall", "-Wextra", "-Werror", "-shared", "-fPIC", "-pthread", "-o"];
     let outcome = Command::new("cc")
-        .args(flags)
+        .args(["-std=gnu23", "-Wall", "-Wextra", "-Werror"])
+        .args(["-O2", "-shared", "-fPIC", "-pthread", "-o"])
         .arg(&library)
         .arg(&source)
         .output()

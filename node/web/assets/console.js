@@ -119,7 +119,7 @@ addEventListener("click", async (event) => {
   if (menu) menu.setAttribute("aria-expanded", String(document.body.classList.toggle("menu-open")));
   // Browsers without invoker commands.
   const button = /** @type {HTMLButtonElement | null} */ (target.closest("[commandfor]"));
-  if (button && !("commandForElement" in button)) {
+  if (button && !("commandForElement" in HTMLButtonElement.prototype)) {
     const dialog = document.getElementById(button.getAttribute("commandfor") ?? "");
     if (dialog instanceof HTMLDialogElement) {
       if (button.getAttribute("command") === "close") dialog.close();
