@@ -3,6 +3,8 @@
 use super::fixture::{Fixture, Upload, get, post, text, upload, with_python};
 use super::oracle::source_report;
 use super::refresh::{PACKAGES, SEVERITIES, VERSIONS};
+use kedge_actors::runtime::cache::Cache;
+use kedge_artifact::digest::Digest;
 use kedge_model::tokens::AccountName;
 use kedge_rig::random::Random;
 use kedge_storage::blobs::BlobDigest;
@@ -147,10 +149,20 @@ impl Estate {
 
         let is_stored = |_: &Value| {
             self.fixture.node.node().system().tasks().run_now("count_findings");
-            !self.cache_files_with("GO-2031-0001").is_empty()
-                && !self.cache_files_with(&self.generation()).is_empty()
+            self.has_stored_table()
         };
         self.fixture.node.admin.until("/kedge/v1/findings?limit=0", is_stored).await;
+    }
+
+    /// The header is written last, and has the digests of the parts. The first part has the assets,
+    /// except for the first image, whose matches are not shared.
+    fn has_stored_table(&self) -> bool {
+        let cache = Cache::open(self.fixture.node.data_dir().join("cache")).unwrap();
+        let header = cache.get("findings\0admin").unwrap_or_default();
+        let assets = cache.get("findings\0admin\x000").unwrap_or_default();
+
+        let mut images = self.images[1..].iter().map(|image| image.parse().unwrap());
+        has_digest(&header, Digest::of(&assets)) && images.all(|image| has_digest(&assets, image))
     }
 
     fn generation(&self) -> String {
@@ -165,6 +177,10 @@ impl Estate {
         let blob = BlobDigest::new(*image.unwrap().unwrap().result.unwrap().sbom.as_bytes());
         assert!(handle.blobs().collect(&blob, Duration::ZERO).unwrap());
     }
+}
+
+fn has_digest(stored: &[u8], digest: Digest) -> bool {
+    stored.array_windows().any(|window| window == digest.as_bytes())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
