@@ -95,11 +95,9 @@ pub(super) fn watches(facts: &Facts, report: Report<'_>) {
     if !failing.is_empty() {
         let names = join_names(failing.iter().cloned());
         let text = format!("new images may be missed in these repositories: {names}");
-        report(
-            Level::Warn,
-            text,
-            "in each account, 'kedgectl repo list' or 'kedgectl event list --level error' shows the cause",
-        );
+        let advice = "in each account, 'kedgectl event list --level error' shows the cause; for a \
+             watched repository, 'kedgectl repo list' also does";
+        report(Level::Warn, text, advice);
     }
 }
 
