@@ -2,7 +2,7 @@
 # Tests realm roles, client roles and disabled users with Keycloak's default mappers, on loopback.
 #
 # env:   KEDGE, KEDGECTL   binaries to use (default: those in target/debug)
-# needs: curl, jq, python3, Java 17 or 21, and Maven to download Keycloak
+# needs: curl, jq, python3, Java 25, and Maven to download Keycloak
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 # shellcheck source=lib.sh
@@ -10,7 +10,7 @@ source .ci/sign-on/lib.sh
 need curl jq python3 java mvn
 make_work_folder
 
-mvn --quiet --batch-mode dependency:copy -Dartifact=org.keycloak:keycloak-quarkus-dist:26.0.7:tar.gz \
+mvn --quiet --batch-mode dependency:copy -Dartifact=org.keycloak:keycloak-quarkus-dist:26.7.3:tar.gz \
   -DoutputDirectory="$work" >"$work/maven.log" 2>&1 || {
   echo "!!! SKIPPED: Maven cannot download Keycloak; check Maven's repository settings"
   exit 75
