@@ -1,7 +1,8 @@
 //! Generates the command reference, and tests that the documentation matches the command tree.
 
 use crate::help::{self, GROUPS};
-use clap::{Arg, Command};
+use crate::output::list::ListOutput;
+use clap::{Arg, Args, Command};
 use std::collections::HashMap;
 use std::fmt::Write;
 use std::fs;
@@ -12,8 +13,8 @@ const INTRODUCTION: &str = "\
 
 <!-- Generated: UPDATE_GOLDEN=1 cargo test -p kedgectl manual -->
 
-`--help` prints the same text for each command. An option that several commands share is described at the first of
-them, and linked after \"Also\" at the others. `create` is an alias of `add`, `show` of `get`, and `remove` and `rm` of `delete`.
+`--help` prints the same text for each command. An argument or option that several commands share is described at the first of
+them, and linked at the others. `create` is an alias of `add`, `show` of `get`, and `remove` and `rm` of `delete`.
 ";
 
 #[derive(Default)]
@@ -21,6 +22,8 @@ struct Reference {
     text: String,
     /// For each description of an argument, the path of the command under which it is written.
     described: HashMap<String, String>,
+    /// The descriptions of the options that most commands have. They get a section of their own.
+    output_options: Vec<String>,
 }
 
 fn reference() -> String {
@@ -35,10 +38,37 @@ fn reference() -> String {
 
     page.text.push_str("\n## Global options\n");
     page.add_arguments(root.get_arguments(), "");
-    for name in GROUPS.iter().flat_map(|(_, names)| *names) {
-        page.add_section(root.find_subcommand(name).unwrap(), name);
+
+    let commands = documented_commands(&root);
+    page.add_output_options(&commands);
+    for (path, command) in &commands {
+        page.add_section(command, path);
     }
     page.text
+}
+
+/// Returns the path and definition of each command, in the order of the reference.
+fn documented_commands(root: &Command) -> Vec<(String, &Command)> {
+    let mut commands = Vec::new();
+    for name in GROUPS.iter().flat_map(|(_, names)| *names) {
+        collect_commands(root.find_subcommand(name).unwrap(), name, &mut commands);
+    }
+    commands
+}
+
+fn collect_commands<'a>(
+    command: &'a Command,
+    path: &str,
+    commands: &mut Vec<(String, &'a Command)>,
+) {
+    commands.push((path.to_owned(), command));
+
+    for child in command.get_subcommands() {
+        let path = format!("{path} {}", child.get_name());
+        if !child.is_hide_set() || help::successor(&path).is_some() {
+            collect_commands(child, &path, commands);
+        }
+    }
 }
 
 fn link(path: &str) -> String {
@@ -50,6 +80,30 @@ fn anchor(path: &str) -> String {
 }
 
 impl Reference {
+    fn add_output_options(&mut self, commands: &[(String, &Command)]) {
+        let options = ListOutput::augment_args(Command::new("options"));
+        self.output_options = options.get_arguments().map(line).collect();
+
+        let exceptions: Vec<_> = commands
+            .iter()
+            .filter(|(_, command)| !command.has_subcommands() && !self.has_output_options(command))
+            .map(|(path, _)| format!("`{path}`"))
+            .collect();
+
+        let _ = writeln!(
+            self.text,
+            "\n## Output options\n\n{}\n\nEvery command has these options, except the following, \
+             which have their own or none: {}.",
+            self.output_options.join("\n"),
+            exceptions.join(", ")
+        );
+    }
+
+    fn has_output_options(&self, command: &Command) -> bool {
+        let lines: Vec<_> = command.get_arguments().map(line).collect();
+        self.output_options.iter().all(|option| lines.contains(option))
+    }
+
     fn add_section(&mut self, command: &Command, path: &str) {
         let level = if path.contains(' ') { "###" } else { "##" };
         let about = escaped(&command.get_about().unwrap().to_string());
@@ -57,19 +111,17 @@ impl Reference {
         let advice = advice.unwrap_or_default();
         let _ = write!(self.text, "\n{level} kedgectl {path}\n\n{about}.{advice}\n");
 
-        self.add_arguments(command.get_arguments().filter(|it| !it.is_global_set()), path);
+        let mut arguments: Vec<_> = command.get_arguments().collect();
+        arguments.retain(|argument| !argument.is_global_set());
+        if !command.has_subcommands() && self.has_output_options(command) {
+            arguments.retain(|argument| !self.output_options.contains(&line(argument)));
+        }
+        self.add_arguments(arguments.into_iter(), path);
 
         // An example without arguments only repeats the heading.
         let examples = help::examples(path).filter(|text| *text != format!("kedgectl {path}"));
         if let Some(examples) = examples {
             let _ = writeln!(self.text, "\n```sh\n{examples}\n```");
-        }
-
-        for child in command.get_subcommands() {
-            let path = format!("{path} {}", child.get_name());
-            if !child.is_hide_set() || help::successor(&path).is_some() {
-                self.add_section(child, &path);
-            }
         }
     }
 
@@ -83,7 +135,11 @@ impl Reference {
                 (Some(first), Some(long)) => {
                     shared.push(format!("[`--{long}`]({})", anchor(first)));
                 }
-                _ => {
+                // A positional argument keeps its own line, because its order matters.
+                (Some(first), None) => {
+                    lines.push(format!("- [`{}`]({})", value_name(argument), anchor(first)));
+                }
+                (None, _) => {
                     self.described.insert(line.clone(), path.to_owned());
                     lines.push(line);
                 }
@@ -99,9 +155,13 @@ impl Reference {
     }
 }
 
-fn line(argument: &Arg) -> String {
+fn value_name(argument: &Arg) -> String {
     let id = argument.get_id().as_str().to_uppercase();
-    let value = argument.get_value_names().map_or(id, |names| names[0].to_string());
+    argument.get_value_names().map_or(id, |names| names[0].to_string())
+}
+
+fn line(argument: &Arg) -> String {
+    let value = value_name(argument);
     let name = match (argument.get_long(), argument.get_action().takes_values()) {
         (None, _) => value,
         (Some(long), false) => format!("--{long}"),

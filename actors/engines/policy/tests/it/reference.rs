@@ -22,12 +22,21 @@ fn reference() -> String {
             State::Deprecated => " Deprecated.",
         };
         text.push_str(&format!("\n## {}\n\n{}{state}\n", gate.name, gate.description));
+
+        let mut previous_rows = String::new();
         for trigger in gate.triggers {
-            text.push_str(&format!("\n**{}**: {}\n", trigger.name, trigger.description));
-            if !trigger.params.is_empty() {
-                text.push_str("\n| Parameter | Description | Example |\n|---|---|---|\n");
-                text.extend(trigger.params.iter().map(param));
+            text.push_str(&format!("\n**{}**: {}", trigger.name, trigger.description));
+
+            let rows: String = trigger.params.iter().map(param).collect();
+            if rows.is_empty() {
+                text.push('\n');
+            } else if rows == previous_rows {
+                text.push_str(" Same parameters as above.\n");
+            } else {
+                text.push_str("\n\n| Parameter | Description | Example |\n|---|---|---|\n");
+                text.push_str(&rows);
             }
+            previous_rows = rows;
         }
     }
     text.push_str("\n## Policy packs\n\n");
