@@ -3,7 +3,7 @@
 # Takes as long as two builds with the profile for packages.
 #
 # usage: reproducible.sh [FOLDER]   an empty folder with 10 GB free, which is kept; by default a temporary one
-# env:   PACKAGES                   packages of this commit to compare with; then one build is enough
+# env:   PACKAGES                   a folder with the SHA256SUMS of this commit; then one build is enough
 #        PACKAGE_FLAGS              the flags of build.py that PACKAGES was built with
 # needs: cargo, git, python3, a C compiler with binutils
 set -euo pipefail
@@ -31,5 +31,6 @@ for clone in "${clones[@]}"; do
   echo "building in $folder/$clone"
   "$folder/$clone/node/package/build.py" "${flags[@]}" --out "$folder/packages-${clone##*/}"
 done
-diff -r "${PACKAGES:-$folder/packages-one}" "$folder/packages-two" || die "two builds of one commit differ"
+(cd "$folder/packages-two" && sha256sum --quiet --check SHA256SUMS)
+diff "${PACKAGES:-$folder/packages-one}/SHA256SUMS" "$folder/packages-two/SHA256SUMS" || die "two builds of one commit differ"
 echo "ok: ${commit:0:8} gives the same bytes wherever it is built"
