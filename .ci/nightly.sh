@@ -15,6 +15,7 @@
 #        CUTS=100                  power cuts of one node, and as many of all
 #        MINUTES=30                of linearizability under faults
 #        IMAGES=3000               images of the scale benchmark
+#        OPTIMIZE=yes              with "no", the generated tests and the cross-compiled clients use debug builds
 #        PACKAGE_FLAGS             more flags for node/package/build.py, with absolute paths
 #        ADAPTER                   binary of Anchore's Harbor adapter, which the part harbor needs
 #        SDKROOT                   Apple's SDK; adds the macOS client to the part clients
@@ -33,6 +34,9 @@ while [ $# -gt 0 ]; do
   esac
   shift
 done
+
+optimize=${OPTIMIZE:-yes}
+[[ $optimize =~ ^(yes|no)$ ]] || usage_error "OPTIMIZE is '$optimize'; set it to yes or no"
 
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 # shellcheck source=../benchmarks/lib.sh
@@ -149,7 +153,12 @@ dist() { KEDGE=$dir/bin/kedge KEDGECTL=$dir/bin/kedgectl BENCHMARK_PROFILE=dist 
 
 # Optimized, so that the cases fit into a night. The consensus engine validates its own state with debug assertions.
 # The tests have their own target directory, because they would replace the binaries in target/release.
+# With few cases, that build takes longer than the tests. The debug build of check.sh has the same assertions.
 use_assertions() {
+  profile=dev
+  [ "$optimize" = yes ] || return 0
+
+  profile=release
   CARGO_TARGET_DIR=$(target_dir)/assertions
   export CARGO_TARGET_DIR CARGO_PROFILE_RELEASE_OVERFLOW_CHECKS=true CARGO_PROFILE_RELEASE_DEBUG_ASSERTIONS=true
 }
@@ -157,7 +166,7 @@ use_assertions() {
 release_test() { # [VARIABLE=VALUE]… CARGO_ARGUMENT…
   while [[ $1 == [A-Z]*=* ]]; do export "${1?}" && shift; done
   use_assertions
-  cargo test --release --locked --quiet "$@" | tee "$scratch/tests"
+  cargo test --profile "$profile" --locked --quiet "$@" | tee "$scratch/tests"
   grep -q '^test result: ok\. [1-9]' "$scratch/tests" || die "no test matches: cargo test $*"
 }
 
@@ -169,8 +178,8 @@ model() { # NODES SEEDS STEPS
 # For the simulator alone, cargo would choose other features and compile its dependencies again.
 simulate() { # SEEDS
   use_assertions
-  cargo build --workspace --release --locked --quiet --bin kedge-sim
-  "$CARGO_TARGET_DIR/release/kedge-sim" --seeds "$1" --steps 60 --keep-going
+  cargo build --workspace --profile "$profile" --locked --quiet --bin kedge-sim
+  "$(target_dir)/${profile/dev/debug}/kedge-sim" --seeds "$1" --steps 60 --keep-going
 }
 
 # A clone keeps untracked files out of the packages. It is cached, so a later commit rebuilds only the changed crates.
@@ -191,8 +200,11 @@ build_packages() {
 rebuild_packages() { PACKAGES=$dir/packages PACKAGE_FLAGS=$(<"$dir/package-flags") .ci/reproducible.sh; }
 
 build_clients() {
+  local profile=dist
+  [ "$optimize" = yes ] || profile=dev
+
   rm -rf "$dir/clients"
-  node/package/clients.py --out "$dir/clients" linux-aarch64 windows-x86_64 ${SDKROOT:+macos-aarch64}
+  node/package/clients.py --profile "$profile" --out "$dir/clients" linux-aarch64 windows-x86_64 ${SDKROOT:+macos-aarch64}
 }
 
 test_windows_client() {
