@@ -25,8 +25,27 @@ def require(program: str, package: str) -> Path:
 
 
 def libraries(programs: Iterable[Path]) -> list[Path]:
-    found = {path for program in programs for path in re.findall(r"(/\S+) \(0x", output_of("ldd", program))}
-    return [Path(path) for path in sorted(found)]
+    return sorted({path for program in programs for path in libraries_in_image(program)})
+
+
+def libraries_in_image(program: Path) -> list[Path]:
+    """Resolves libraries without `ld.so.cache` and `LD_LIBRARY_PATH`, because an image has neither.
+
+    `ldd` may name a compiler's own copy, in a directory that the loader would not search there.
+    """
+    loader = re.search(r"(/\S+/ld-\S+) \(0x", output_of("ldd", program))
+    if not loader:
+        return []
+
+    command: list[str | Path] = [loader[1], "--inhibit-cache", "--list", program]
+    listing = subprocess.run(command, capture_output=True, text=True, check=False, env={})
+    if listing.returncode:
+        raise SystemExit(
+            f"{program.name} would not start in an image: {listing.stderr.strip()}; "
+            "link it against the distribution's libraries"
+        )
+
+    return [Path(path) for path in re.findall(r"(/\S+) \(0x", listing.stdout)]
 
 
 def packages(files: Iterable[Path]) -> list[str]:
