@@ -155,7 +155,8 @@ class Rig:
     def make_keys(self) -> None:
         """One certificate for all that listens here."""
         new = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 2"
-        self.run(f"{new} -subj /CN=authority -keyout ca.key -out ca.pem".split())
+        # Python rejects a CA without a key usage.
+        self.run(f"{new} -subj /CN=authority -addext keyUsage=critical,keyCertSign -keyout ca.key -out ca.pem".split())
         names = "IP:127.0.0.1,DNS:kedge.kedge.svc"
         leaf = f"-addext subjectAltName={names} -addext basicConstraints=CA:FALSE -CA ca.pem -CAkey ca.key"
         self.run(f"{new} -subj /CN=loopback {leaf} -keyout tls.key -out tls.crt".split())

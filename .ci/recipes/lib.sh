@@ -94,7 +94,8 @@ mount --bind nsswitch.conf /etc/nsswitch.conf
 certificate() { # NAME [OPTION…]
   openssl req -x509 -newkey rsa:2048 -nodes -days 2 -subj "/CN=$1" -keyout "$1.key" -out "$1.pem" "${@:2}" 2>/dev/null
 }
-certificate ca
+# Python rejects a CA without a key usage.
+certificate ca -addext keyUsage=critical,keyCertSign
 certificate cert -CA ca.pem -CAkey ca.key -addext basicConstraints=critical,CA:false \
   -addext "subjectAltName=$(awk '{ print "DNS:" $2 }' hosts | paste -sd,)"
 openssl rand -hex 20 | tee password.txt secret.txt >token.txt
