@@ -47,7 +47,7 @@ reference=127.0.0.1:$port/kill/image:1
 
 up() { # a cold start: cached layer results would make the analysis too short to be hit
   rm -rf "$data/cache"
-  start_node "$KEDGE" "$data" "$work/node-$1.log"
+  start_node "$KEDGE" "$data" "$work/node-$1.log" --peer-listen 127.0.0.1:0
 }
 
 add_image() { # FORCE: prints the image's digest

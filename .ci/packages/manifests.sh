@@ -128,7 +128,7 @@ echo "ok: Kubernetes $(kubectl get --raw /version | jq -r .gitVersion) takes cha
   "Helm installs, upgrades, rolls back and removes"
 
 password=$(openssl rand -hex 16)
-KEDGE_ADMIN_PASSWORD=$password start_node "$work/bin/kedge" "$work/data" "$work/node.log"
+KEDGE_ADMIN_PASSWORD=$password start_node "$work/bin/kedge" "$work/data" "$work/node.log" --peer-listen 127.0.0.1:0
 running+=("$node_pid")
 admin() { KEDGE_URL=$node_url KEDGE_USERNAME=admin KEDGE_PASSWORD=$password "$kedgectl" "$@" 2>>"$work/admin.log"; }
 openssl req -x509 -newkey ed25519 -noenc -subj /CN=trial -keyout /dev/null -out "$work/ca.pem" 2>/dev/null

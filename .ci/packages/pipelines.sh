@@ -122,7 +122,7 @@ benchmarks/images/registry.sh start "$port" "$work/registry"
 running+=("$(cat "$work/registry/pid")")
 benchmarks/images/registry.sh push "$port" "$work/image" team/app:1
 password=$(head -c 18 /dev/urandom | base64)
-KEDGE_ADMIN_PASSWORD=$password start_node "$work/bin/kedge" "$work/data" "$work/node.log"
+KEDGE_ADMIN_PASSWORD=$password start_node "$work/bin/kedge" "$work/data" "$work/node.log" --peer-listen 127.0.0.1:0
 running+=("$node_pid")
 admin() { KEDGE_URL=$node_url KEDGE_USERNAME=admin KEDGE_PASSWORD=$password "$kedgectl" "$@" 2>>"$work/admin.log"; }
 admin system wait --feeds >/dev/null

@@ -78,7 +78,7 @@ fails_with "is not signed" run_action
 echo "ok: the action installs its release, and rejects a changed one"
 
 password=$(head -c 18 /dev/urandom | base64)
-KEDGE_ADMIN_PASSWORD=$password start_node bin/kedge data node.log
+KEDGE_ADMIN_PASSWORD=$password start_node bin/kedge data node.log --peer-listen 127.0.0.1:0
 running+=("$node_pid")
 export KEDGE_URL=$node_url KEDGE_USERNAME=admin KEDGE_PASSWORD=$password
 bin/kedgectl system wait --feeds >/dev/null
