@@ -77,6 +77,8 @@ have_tool() { # NAME
   case $1 in
     python3-venv) python3 -c 'import ensurepip, venv' ;;
     python3-pip) python3 -m pip --version ;;
+    # The scripts import the module. A shim of pyenv provides the command even if only another Python has it.
+    moto_server) command -v moto_server && python3 -c 'import moto' ;;
     initdb) command -v initdb || compgen -G '/usr/lib/postgresql/*/bin/initdb' ;;
     x86_64-pc-windows-gnu | *-unknown-linux-musl) test -d "$(rustc --print target-libdir --target "$1")" ;;
     root) test "$(id -u)" -eq 0 ;;
