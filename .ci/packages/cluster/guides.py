@@ -164,7 +164,8 @@ def main(check: Callable[[Cluster, Path], None], usage: str | None) -> None:
         unshare = "unshare --net --mount --pid --fork --kill-child --mount-proc tini --".split()
         os.execvp("unshare", [*unshare, sys.executable, "-u", *sys.argv])
     packages = Path(sys.argv[1]).resolve()
-    with tempfile.TemporaryDirectory() as temporary:
+    # The containers may still write to their volumes while the directory is removed.
+    with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as temporary:
         os.chdir(os.environ.get("KEEP", temporary))
         cluster = Cluster()
         try:
