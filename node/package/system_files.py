@@ -59,10 +59,25 @@ def packages(files: Iterable[Path]) -> list[str]:
     return sorted({line.split(": ")[0] for line in lines if not line.startswith("diversion")})
 
 
+def packaged_file(path: Path) -> Path:
+    """Returns the distribution's version of a file, because the image's SBOM would omit any other.
+
+    `ldconfig` points a library's link to the highest version in its directory, which no package may own.
+    """
+    if not shutil.which("dpkg"):
+        return path
+
+    for candidate in [path, *sorted(path.parent.glob(f"{path.name}.*"))]:
+        if packages([candidate]):
+            return candidate
+
+    raise SystemExit(f"no package owns {path}, so the image's SBOM would omit it; reinstall the package that provides it")
+
+
 def describe(files: Iterable[Path]) -> list[Entry]:
     """Returns the status and the license of each package, and the name of the distribution."""
     entries = [Entry("etc/os-release", data=Path("/etc/os-release").read_bytes())]
-    for package in packages(files):
+    for package in packages(map(packaged_file, files)):
         name = package.split(":")[0]
         entries.append(Entry(f"var/lib/dpkg/status.d/{name}", data=output_of("dpkg", "--status", package).encode()))
 
@@ -73,4 +88,4 @@ def describe(files: Iterable[Path]) -> list[Entry]:
 
 
 def copy(files: Iterable[Path]) -> list[Entry]:
-    return [Entry(str(path)[1:], 0o755, path.read_bytes()) for path in files]
+    return [Entry(str(path)[1:], 0o755, packaged_file(path).read_bytes()) for path in files]
