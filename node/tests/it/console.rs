@@ -3,6 +3,7 @@
 mod findings;
 mod first_steps;
 mod fix_plan;
+mod packages;
 mod permissions;
 mod policies;
 mod settings;

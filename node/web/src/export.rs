@@ -8,9 +8,12 @@ use crate::words::number;
 use http::header::{CACHE_CONTROL, CONTENT_DISPOSITION, CONTENT_TYPE};
 use http::{HeaderValue, StatusCode};
 use kedge_api::anchore::content::GetImageSbomNativeJson;
+use kedge_api::anchore::search::QueryImagesByPackage;
 use kedge_api::kedge::assets::ListAssets;
 use kedge_api::kedge::exceptions::ListExceptions;
 use kedge_api::kedge::finding_list::ListFindings;
+use kedge_api::kedge::images::SearchImages;
+use kedge_api::kedge::packages::SearchPackages;
 use kedge_api::kedge::waivers::{ListWaivers, WAIVER_PAGE_MAX};
 use kedge_api::kedge::workloads::ListWorkloads;
 use kedge_api::operation::{Operation as _, Request};
@@ -28,47 +31,80 @@ struct List {
     route: &'static Route,
     /// Name of the downloaded file, without its extension.
     name: &'static str,
-    has_pages: bool,
+    paging: Paging,
     /// The other columns follow in alphabetical order.
     first_columns: &'static [&'static str],
 }
 
-static LISTS: [List; 6] = [
+/// How a list's page leads to the next one.
+#[derive(Clone, Copy)]
+enum Paging {
+    /// The response has all rows.
+    None,
+    /// `next_offset` is the `offset` of the next page.
+    Offset,
+    /// The pages have an `offset`, but report only the total.
+    Total,
+    /// `next` is the `after` of the next page.
+    Cursor,
+    /// `next_page` is the number of the next page.
+    Number,
+}
+
+static LISTS: [List; 9] = [
     List {
         route: ListFindings::ROUTE,
         name: "findings",
-        has_pages: true,
+        paging: Paging::Offset,
         first_columns: &["key", "vulnerability.id", "package.name", "asset.name"],
     },
     List {
         route: ListAssets::ROUTE,
         name: "assets",
-        has_pages: true,
+        paging: Paging::Offset,
         first_columns: &["name", "kind", "verdict"],
     },
     List {
         route: ListWorkloads::ROUTE,
         name: "workloads",
-        has_pages: true,
+        paging: Paging::Offset,
         first_columns: &["cluster", "namespace", "kind", "name", "verdict"],
     },
     List {
         route: ListExceptions::ROUTE,
         name: "exceptions",
-        has_pages: false,
+        paging: Paging::None,
         first_columns: &["id"],
     },
     List {
         route: ListWaivers::ROUTE,
         name: "waivers",
-        has_pages: true,
+        paging: Paging::Total,
         first_columns: &["id", "status", "subject", "scope", "author", "reason"],
     },
     List {
         route: GetImageSbomNativeJson::ROUTE,
         name: "packages",
-        has_pages: false,
+        paging: Paging::None,
         first_columns: &["name", "version", "kind", "purl"],
+    },
+    List {
+        route: SearchPackages::ROUTE,
+        name: "packages",
+        paging: Paging::Cursor,
+        first_columns: &["name", "version", "type", "image_count", "source_count", "sources.name"],
+    },
+    List {
+        route: QueryImagesByPackage::ROUTE,
+        name: "images",
+        paging: Paging::Number,
+        first_columns: &["image.tag_history.full_tag", "packages.name", "packages.version"],
+    },
+    List {
+        route: SearchImages::ROUTE,
+        name: "images",
+        paging: Paging::Cursor,
+        first_columns: &["image_detail.full_tag", "image_digest"],
     },
 ];
 
@@ -89,11 +125,31 @@ impl List {
 
 #[derive(Deserialize)]
 struct ListPage {
-    #[serde(alias = "exceptions", alias = "packages", alias = "waivers")]
+    #[serde(alias = "exceptions", alias = "images", alias = "packages", alias = "waivers")]
     rows: Vec<Value>,
     #[serde(default, alias = "total")]
     row_count: u64,
     next_offset: Option<u64>,
+    next: Option<String>,
+    next_page: Option<String>,
+}
+
+impl Paging {
+    /// Returns the query parameter that selects the page after `page`, which ends with the row `end`.
+    fn next(self, page: ListPage, end: u64) -> Option<(String, String)> {
+        let has_rows = !page.rows.is_empty();
+        let (name, value) = match self {
+            Self::None => return None,
+            Self::Offset => ("offset", page.next_offset.filter(|_| has_rows)?.to_string()),
+            Self::Total => {
+                ("offset", (has_rows && end < page.row_count).then_some(end)?.to_string())
+            }
+            Self::Cursor => ("after", page.next?),
+            Self::Number => ("page", page.next_page.filter(|number| !number.is_empty())?),
+        };
+
+        Some((name.to_owned(), value))
+    }
 }
 
 fn parse(page: &[u8]) -> Result<ListPage, PageError> {
@@ -155,34 +211,46 @@ fn to_csv(pages: &[Vec<u8>], first: &[&str]) -> Result<Vec<u8>, PageError> {
     Ok(writer.into_inner().expect(IN_MEMORY))
 }
 
-async fn fetch_pages(client: &Client, list: &Request) -> Result<Vec<Vec<u8>>, PageError> {
-    let has_waivers = list.route.path == ListWaivers::ROUTE.path;
-    let limit =
-        if has_waivers { WAIVER_PAGE_MAX.to_string() } else { EXPORT_PAGE_ROWS.to_string() };
+async fn fetch_pages(
+    client: &Client,
+    mut first: Request,
+    paging: Paging,
+) -> Result<Vec<Vec<u8>>, PageError> {
+    let limit = match paging {
+        Paging::None => return Ok(vec![client.fetch(first).await?]),
+        Paging::Total => WAIVER_PAGE_MAX.to_string(),
+        Paging::Offset | Paging::Cursor | Paging::Number => EXPORT_PAGE_ROWS.to_string(),
+    };
+    first.query.retain(|(name, _)| !["offset", "after", "page", "limit"].contains(&name.as_str()));
+    first.query.push(("limit".to_owned(), limit));
 
-    let (mut pages, mut offset) = (Vec::new(), Some(0));
-    while let Some(current) = offset {
-        let mut request = list.clone();
-        request.query.retain(|(name, _)| name != "offset" && name != "limit");
-        request.query.push(("offset".to_owned(), current.to_string()));
-        request.query.push(("limit".to_owned(), limit.clone()));
+    let mut pages = Vec::new();
+    let mut fetched_count = 0;
+    let mut request = first.clone();
+    loop {
         let bytes = client.fetch(request).await?;
         let page = parse(&bytes)?;
-        if page.row_count > EXPORT_ROWS_MAX {
-            return Err(PageError::invalid(&format!(
-                "The list has {} rows, and an export can have {}. Add a filter, or create a report.",
-                number(page.row_count),
-                number(EXPORT_ROWS_MAX)
-            )));
+        pages.push(bytes);
+
+        // Some lists report no total.
+        fetched_count += page.rows.len() as u64;
+        if page.row_count.max(fetched_count) > EXPORT_ROWS_MAX {
+            return Err(too_many_rows(page.row_count));
         }
 
-        // The list of waivers has only a total.
-        let end = current + page.rows.len() as u64;
-        let next = page.next_offset.or((has_waivers && end < page.row_count).then_some(end));
-        offset = next.filter(|next| *next > current);
-        pages.push(bytes);
+        let Some(position) = paging.next(page, fetched_count) else { return Ok(pages) };
+        request = first.clone();
+        request.query.push(position);
     }
-    Ok(pages)
+}
+
+fn too_many_rows(total: u64) -> PageError {
+    let size = if total > EXPORT_ROWS_MAX { number(total) } else { "too many".to_owned() };
+    let limit = number(EXPORT_ROWS_MAX);
+
+    PageError::invalid(&format!(
+        "The list has {size} rows, and an export can have {limit}. Add a filter, or create a report."
+    ))
 }
 
 pub(crate) async fn answer(
@@ -195,11 +263,7 @@ pub(crate) async fn answer(
     let segments = path.split('/').skip(1).map(str::to_owned).collect();
     let request = Request { route: list.route, path: segments, query: Vec::new(), body: None };
     let request = forward_query(request, query);
-    let pages = if list.has_pages {
-        fetch_pages(client, &request).await?
-    } else {
-        vec![client.fetch(request).await?]
-    };
+    let pages = fetch_pages(client, request, list.paging).await?;
 
     let csv = kedge_task::spawn_blocking(move || to_csv(&pages, list.first_columns)).await;
     let csv = csv.map_err(|_| PageError::new(StatusCode::BAD_GATEWAY, "The export failed."))?;
@@ -227,6 +291,27 @@ mod tests {
         assert_eq!(name("/v2/images/sha256:ab/sboms/spdx-json"), None);
         assert_eq!(name("/kedge/v1/waivers/1"), None);
         assert_eq!(name("/kedge/v1"), None);
+    }
+
+    #[test]
+    fn each_kind_of_paging_continues_until_the_last_page() {
+        let cases = [
+            (Paging::Offset, json!({"rows": [{}], "next_offset": 7}), Some("offset=7")),
+            (Paging::Offset, json!({"rows": [{}], "next_offset": null}), None),
+            (Paging::Total, json!({"waivers": [{}], "total": 8}), Some("offset=7")),
+            (Paging::Total, json!({"waivers": [{}], "total": 7}), None),
+            (Paging::Cursor, json!({"packages": [{}], "next": "a"}), Some("after=a")),
+            (Paging::Cursor, json!({"packages": [{}]}), None),
+            (Paging::Number, json!({"images": [{}], "next_page": "2"}), Some("page=2")),
+            (Paging::Number, json!({"images": [{}], "next_page": ""}), None),
+        ];
+
+        for (paging, response, expected) in cases {
+            let page = parse(response.to_string().as_bytes()).unwrap();
+            let next = paging.next(page, 7).map(|(name, value)| format!("{name}={value}"));
+
+            assert_eq!(next.as_deref(), expected, "{response}");
+        }
     }
 
     #[test]

@@ -46,15 +46,18 @@ async fn search(visit: &Visit) -> Content {
         limit: Some(ROWS as usize),
         ..Default::default()
     };
+    let filters =
+        context! { package => query.package.clone().unwrap_or_default(), team => team.join(",") };
     let versions = SearchPackages { query };
     if name.is_empty() {
         let versions = visit.client.call(versions).await?;
         let next = versions.next.map(|next| visit.link("after", &next));
         return Ok(
-            context! { teams, versions => Serde(versions.packages), images => (), next, unsearched => versions.unsearched_source_count },
+            context! { teams, filters, versions => Serde(versions.packages), images => (), next, unsearched => versions.unsearched_source_count },
         );
     }
     let page = visit.page();
+    let image_filters = context! { name => name.clone(), version => range };
     let query = QueryByPackageQuery {
         name,
         version: visit.query_text("version"),
@@ -77,6 +80,7 @@ async fn search(visit: &Visit) -> Content {
         return Ok(context! {
             rows => Serde(rows),
             teams,
+            filters,
             more_versions => versions.next.map(|next| visit.link("after", &next)),
             versions => Serde(versions.packages),
             unsearched => versions.unsearched_source_count,
@@ -92,6 +96,8 @@ async fn search(visit: &Visit) -> Content {
     Ok(context! {
         rows => Serde(rows),
         teams,
+        filters,
+        image_filters,
         more_versions => versions.next.map(|next| visit.link("after", &next)),
         versions => Serde(versions.packages),
         unsearched => versions.unsearched_source_count,
