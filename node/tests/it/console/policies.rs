@@ -1,6 +1,8 @@
 //! The policy editor.
 
+use super::findings::page;
 use super::{MARKUP, assert_is_page, node_with_image, start_node};
+use crate::imports::{sbom, send};
 use kedge_policy::gates::GATES;
 use kedge_testkit::node::{Client, TestResponse};
 use reqwest::StatusCode;
@@ -419,5 +421,44 @@ async fn a_new_mapping_starts_like_the_catch_all_mapping() {
         editor.press("add /mappings", &[]).await;
         let added = &editor.document()["mappings"][0];
         assert_eq!(json!([added["rule_set_ids"], added["allowlist_ids"]]), expected);
+    }
+}
+
+#[tokio::test]
+async fn a_passed_license_rule_reports_the_packages_without_license_data() {
+    let (node, _registry, digest) = node_with_image().await;
+    let mut document = sbom("widget");
+    document["components"][1]["licenses"] = json!([{"license": {"id": "MIT"}}]);
+    let about = json!({"host": "", "repository_name": "gateway", "revision": "2", "contents": {"sbom": ""}});
+    let parts = [("request", &about), ("sbom", &document)];
+    let added = send(&node.admin, "/kedge/v1/imports/sources", &parts).await.ok();
+    let id = added["uuid"].as_str().unwrap();
+
+    let params = json!([{"name": "licenses", "value": "AGPL-3.0-only"}]);
+    let rule = json!({"id": "r", "gate": "licenses", "trigger": "denylist_exact_match", "action": "STOP", "params": params});
+    let policy = json!({
+        "id": "p", "name": "p", "version": "2",
+        "rule_sets": [
+            {"id": "i", "name": "i", "version": "2", "artifact_type": "image", "rules": [rule]},
+            {"id": "s", "name": "s", "version": "2", "artifact_type": "source", "rules": [rule]},
+        ],
+        "mappings": [{
+            "id": "m", "name": "m", "registry": "*", "repository": "*",
+            "image": {"type": "tag", "value": "*"}, "rule_set_ids": ["i"], "allowlist_ids": [],
+        }],
+        "source_mappings": [{
+            "id": "n", "name": "n", "host": "*", "repository": "*",
+            "rule_set_ids": ["s"], "allowlist_ids": [],
+        }],
+    });
+    let mut record = node.admin.post("/v2/policies", &policy).await.ok();
+    record["active"] = json!(true);
+    node.admin.put("/v2/policies/p", &record).await.ok();
+
+    for path in
+        [format!("sources/{id}"), format!("images/{digest}"), format!("images/{digest}/policy")]
+    {
+        let text = page(&node, &format!("/console/{path}")).await;
+        assert!(text.contains("License data is missing for "), "{path}: {text}");
     }
 }
