@@ -128,7 +128,10 @@ fn assemble(
     plan.remaining.retain(|reason| reason.blocking);
     steps.sort_by(|a, b| rank(a).cmp(&rank(b)).then(b.risk_removed.total_cmp(&a.risk_removed)));
     plan.steps = steps;
-    plan.summary = summary(&plan, asset.noun, !now.gaps().is_empty());
+
+    // A policy rule can have a gap although all packages were checked.
+    let has_gaps = !now.gaps().is_empty() || plan.now.verdict == Some(PlanVerdict::Incomplete);
+    plan.summary = summary(&plan, asset.noun, has_gaps);
     plan.effect = match required.changes.len() {
         0 => effect("The plan fixes", &now, &after_all),
         count if count == all.len() => effect("The plan fixes", &now, &after_required),

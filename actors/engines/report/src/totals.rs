@@ -10,7 +10,7 @@ pub const MORE_ROWS: &str = "There are more rows.";
 /// The columns whose values are counted, and those values in the order of display.
 const COUNTED: [(&str, &[&str]); 3] = [
     ("severity", &["critical", "high", "medium", "low", "negligible", "unknown"]),
-    ("verdict", &["stop", "warn", "go", "unknown"]),
+    ("verdict", &["stop", "warn", "incomplete", "go", "unknown"]),
     (
         "category",
         &[
@@ -60,5 +60,22 @@ impl Totals {
         let counts = if counts.is_empty() { counts } else { format!(" ({counts})") };
         let total = (self.rows > 0).then(|| format!("Total rows: {}{counts}.", self.rows));
         total.into_iter().chain(notes.iter().cloned()).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::table::Column;
+
+    #[test]
+    fn the_totals_count_incomplete_verdicts() {
+        let column = Column { name: "verdict".into(), title: "Verdict".into(), share: 1 };
+        let mut totals = Totals::new(&Head { columns: vec![column], ..Head::default() });
+
+        totals.add(&[Cell::text("go")]);
+        totals.add(&[Cell::text("incomplete")]);
+
+        assert_eq!(totals.before(&[]), ["Total rows: 2 (1 incomplete, 1 go)."]);
     }
 }

@@ -99,6 +99,17 @@ fn an_asset_without_data_is_not_reported_as_clean() {
 }
 
 #[test]
+fn an_asset_with_a_rule_that_cannot_be_evaluated_is_not_reported_as_clean() {
+    let rule = stop_rule("licenses", "denylist_exact_match", &[("licenses", "GPL-2.0-only")]);
+    let policy = policy(vec![rule]);
+    let setup = Setup { policy: Some(&policy), ..Setup::default() };
+
+    let plan = setup.plan(&sbom(vec![npm("a", "1.0.1")]), &feed());
+
+    assert_eq!(plan.summary, "No upgrade is known, but this image was not completely checked");
+}
+
+#[test]
 fn no_upgrade_replaces_a_signature() {
     let policy = policy(vec![stop_rule("signatures", "not_signed", &[])]);
     let setup = Setup { policy: Some(&policy), ..Setup::default() };
