@@ -12,6 +12,7 @@
 #        FUZZ_S=60                 seconds for each fuzz target
 #        SEEDS=1000..3000          seeds of the cluster's simulation (docs/decisions/007)
 #        MODEL_SEEDS=0..1000       seeds of the model test on one node
+#        CLUSTER_SEEDS=1000..1030  seeds of the model test on three nodes
 #        CUTS=100                  power cuts of one node, and as many of all
 #        MINUTES=30                of linearizability under faults
 #        IMAGES=3000               images of the scale benchmark
@@ -107,7 +108,7 @@ for_each_part() { # FUNCTION
   # One release build with assertions.
   $part properties '' '' release_test PROPTEST_CASES="${CASES:-20000}" --workspace --no-fail-fast
   $part model '' '' model 1 "${MODEL_SEEDS:-0..1000}" 20
-  $part model-cluster '' '' model 3 1000..1030 100
+  $part model-cluster '' '' model_cluster "${CLUSTER_SEEDS:-1000..1030}"
   $part month '' '' release_test KEDGE_PIPELINE_DAYS=35 --workspace --test it finding_list::month
   $part simulation '' '' simulate "${SEEDS:-1000..3000}"
   $part failpoints '' '' release_test --workspace --test failpoints \
@@ -173,6 +174,12 @@ release_test() { # [VARIABLE=VALUE]… CARGO_ARGUMENT…
 model() { # NODES SEEDS STEPS
   release_test KEDGE_MODEL_NODES="$1" KEDGE_MODEL_SEEDS="$2" KEDGE_MODEL_STEPS="$3" \
     --workspace --test it model::every_answer
+}
+
+# All nodes share two threads. Without optimization, several clusters at once miss their heartbeats.
+model_cluster() { # SEEDS
+  [ "$optimize" = yes ] || export KEDGE_MODEL_CONCURRENCY=1
+  model 3 "$1" 100
 }
 
 # For the simulator alone, cargo would choose other features and compile its dependencies again.
