@@ -350,7 +350,9 @@ def sboms(release, entries):
 
 def provenance(release, options):
     """How the files came to be: an in-toto statement with SLSA provenance 1.0."""
-    changed = git("status", "--porcelain", "--untracked-files=no")
+    # Earlier parts of a release rewrite these files, and no package contains them.
+    outputs = (":!benchmarks/results", ":!fuzz/Cargo.lock")
+    changed = git("status", "--porcelain", "--untracked-files=no", "--", ".", *outputs)
     source = {"uri": f"git+{release.url}"} if release.url else {"name": "kedge"}
     statement = {
         "_type": "https://in-toto.io/Statement/v1",
