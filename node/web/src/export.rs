@@ -3,12 +3,13 @@
 use crate::client::{Client, forward_query};
 use crate::limits::{EXPORT_PAGE_ROWS, EXPORT_ROWS_MAX};
 use crate::page::PageError;
+use crate::pages::packages::search_warnings;
 use crate::response::{set, with_headers};
 use crate::words::number;
 use http::header::{CACHE_CONTROL, CONTENT_DISPOSITION, CONTENT_TYPE};
 use http::{HeaderValue, StatusCode};
 use kedge_api::anchore::content::GetImageSbomNativeJson;
-use kedge_api::anchore::search::QueryImagesByPackage;
+use kedge_api::anchore::search::{LookedAt, QueryImagesByPackage};
 use kedge_api::kedge::assets::ListAssets;
 use kedge_api::kedge::exceptions::ListExceptions;
 use kedge_api::kedge::finding_list::ListFindings;
@@ -132,6 +133,12 @@ struct ListPage {
     next_offset: Option<u64>,
     next: Option<String>,
     next_page: Option<String>,
+    #[serde(default)]
+    warnings: Vec<String>,
+    #[serde(default, alias = "kedge_looked_at")]
+    looked_at: LookedAt,
+    #[serde(default)]
+    unsearched_source_count: u64,
 }
 
 impl Paging {
@@ -196,12 +203,35 @@ fn for_each_row(
     Ok(())
 }
 
+/// Returns a heading for each reason why rows may be missing.
+///
+/// CSV has no comments. The heading of an empty column adds no row, and also appears in a file without rows.
+fn warning_headings(pages: &[Vec<u8>]) -> Result<Vec<String>, PageError> {
+    let mut warnings = Vec::new();
+    for page in pages {
+        let page = parse(page)?;
+        let mut page_warnings = page.warnings;
+        page_warnings.extend(search_warnings(page.looked_at, page.unsearched_source_count));
+
+        // Each page repeats the warnings, with counts that may have changed.
+        if page_warnings.len() > warnings.len() {
+            warnings = page_warnings;
+        }
+    }
+
+    Ok(warnings.iter().map(|text| format!("Warning: {text}")).collect())
+}
+
 fn to_csv(pages: &[Vec<u8>], first: &[&str]) -> Result<Vec<u8>, PageError> {
     const IN_MEMORY: &str = "all records have the same length, and writing to memory cannot fail";
     let mut names = BTreeSet::new();
     for_each_row(pages, |cells| names.extend(cells.into_keys()))?;
+
+    let headings = warning_headings(pages)?;
+    let warnings = headings.iter().map(String::as_str);
     let others = names.iter().map(String::as_str).filter(|name| !first.contains(name));
-    let columns: Vec<&str> = first.iter().copied().chain(others).collect();
+    let columns: Vec<&str> = first.iter().copied().chain(warnings).chain(others).collect();
+
     let mut writer = csv::Writer::from_writer(Vec::new());
     writer.write_record(&columns).expect(IN_MEMORY);
     for_each_row(pages, |cells| {
@@ -312,6 +342,42 @@ mod tests {
 
             assert_eq!(next.as_deref(), expected, "{response}");
         }
+    }
+
+    #[test]
+    fn an_incomplete_list_has_a_warning_in_its_header() {
+        let partial = json!({"indexed": 20, "images": 3000});
+        let indexing = "name,\"Warning: 20 of 3,000 images have been searched so far. \
+                        The rest are still being indexed.\"\n";
+        let unsearched = "name,Warning: Sources and SBOMs not searched: 2. \
+                          They are unreadable or not indexed yet.\n";
+        let cases = [
+            (json!({"packages": [], "looked_at": partial}), indexing),
+            (json!({"images": [], "kedge_looked_at": partial}), indexing),
+            (json!({"packages": [], "unsearched_source_count": 2}), unsearched),
+            (json!({"rows": [], "warnings": ["A.", "B."]}), "name,Warning: A.,Warning: B.\n"),
+            (json!({"images": [], "looked_at": {"indexed": 3, "images": 3}}), "name\n"),
+        ];
+
+        for (response, expected) in cases {
+            let csv = to_csv(&[response.to_string().into_bytes()], &["name"]).unwrap();
+
+            assert_eq!(String::from_utf8(csv).unwrap(), expected, "{response}");
+        }
+    }
+
+    #[test]
+    fn a_warning_of_later_pages_appears_once_and_adds_no_row() {
+        let pages = [
+            json!({"rows": [{"name": "a", "risk": 1}]}),
+            json!({"rows": [{"name": "b"}], "warnings": ["9 pending."]}),
+            json!({"rows": [{"name": "c"}], "warnings": ["8 pending."]}),
+        ];
+        let pages = pages.map(|page| page.to_string().into_bytes());
+
+        let csv = String::from_utf8(to_csv(&pages, &["name"]).unwrap()).unwrap();
+
+        assert_eq!(csv, "name,Warning: 9 pending.,risk\na,,1\nb,,\nc,,\n");
     }
 
     #[test]

@@ -3,8 +3,9 @@
 use crate::page::{Content, Visit, if_allowed};
 use crate::pages::assets;
 use crate::table::{Column, Table, Window};
+use crate::words::number;
 use futures::join;
-use kedge_api::anchore::search::{QueryByPackageQuery, QueryImagesByPackage};
+use kedge_api::anchore::search::{LookedAt, QueryByPackageQuery, QueryImagesByPackage};
 use kedge_api::kedge::images::{SearchImages, SearchImagesQuery};
 use kedge_api::kedge::packages::{SearchPackages, SearchPackagesQuery, containing};
 use minijinja::context;
@@ -32,6 +33,27 @@ pub(crate) async fn show(visit: Visit) -> Content {
     Ok(context! { layout, ..results })
 }
 
+/// Returns the reasons why a package search may have missed an asset.
+pub(crate) fn search_warnings(looked_at: LookedAt, unsearched_source_count: u64) -> Vec<String> {
+    let mut warnings = Vec::new();
+
+    if looked_at.indexed < looked_at.images {
+        warnings.push(format!(
+            "{} of {} images have been searched so far. The rest are still being indexed.",
+            number(looked_at.indexed),
+            number(looked_at.images)
+        ));
+    }
+    if unsearched_source_count > 0 {
+        warnings.push(format!(
+            "Sources and SBOMs not searched: {}. They are unreadable or not indexed yet.",
+            number(unsearched_source_count)
+        ));
+    }
+
+    warnings
+}
+
 async fn search(visit: &Visit) -> Content {
     let typed = visit.query("q").unwrap_or_default().trim();
     let is_exact = visit.query("exact").is_some();
@@ -52,9 +74,14 @@ async fn search(visit: &Visit) -> Content {
     if name.is_empty() {
         let versions = visit.client.call(versions).await?;
         let next = versions.next.map(|next| visit.link("after", &next));
-        return Ok(
-            context! { teams, filters, versions => Serde(versions.packages), images => (), next, unsearched => versions.unsearched_source_count },
-        );
+        return Ok(context! {
+            teams,
+            filters,
+            versions => Serde(versions.packages),
+            images => (),
+            next,
+            gaps => search_warnings(versions.looked_at, versions.unsearched_source_count),
+        });
     }
     let page = visit.page();
     let image_filters = context! { name => name.clone(), version => range };
@@ -83,10 +110,9 @@ async fn search(visit: &Visit) -> Content {
             filters,
             more_versions => versions.next.map(|next| visit.link("after", &next)),
             versions => Serde(versions.packages),
-            unsearched => versions.unsearched_source_count,
             images => (),
             team_images => ids,
-            looked_at => Serde(versions.looked_at),
+            gaps => search_warnings(versions.looked_at, versions.unsearched_source_count),
             more_images => found.next.map(|next| visit.link("after_image", &next)),
         });
     };
@@ -100,9 +126,8 @@ async fn search(visit: &Visit) -> Content {
         image_filters,
         more_versions => versions.next.map(|next| visit.link("after", &next)),
         versions => Serde(versions.packages),
-        unsearched => versions.unsearched_source_count,
         images => Serde(images.images),
-        looked_at => Serde(images.kedge_looked_at),
+        gaps => search_warnings(images.kedge_looked_at, versions.unsearched_source_count),
         previous => (page > 1).then(|| link(page - 1)),
         next => (!images.next_page.is_empty()).then(|| link(page + 1)),
     })
