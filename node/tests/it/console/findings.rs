@@ -70,6 +70,34 @@ async fn the_export_of_a_grouped_list_has_every_finding() {
 }
 
 #[tokio::test]
+async fn an_unchecked_sbom_and_its_application_do_not_claim_to_have_no_findings() {
+    let (node, _registry, _) = node_with_image().await;
+    let purl = "pkg:deb/ubuntu/widget@1?distro=ubuntu-24.04";
+    let mut document = sbom("widget");
+    document["components"] =
+        json!([{"type": "library", "name": "widget", "version": "1", "purl": purl}]);
+
+    let about = json!({"host": "", "repository_name": "gateway", "revision": "2", "contents": {"sbom": ""}});
+    let parts = [("request", &about), ("sbom", &document)];
+    let source = send(&node.admin, "/kedge/v1/imports/sources", &parts).await.ok();
+    let source_id = source["uuid"].as_str().unwrap();
+
+    let application = node.admin.post("/v2/applications", &json!({"name": "shop"})).await.ok();
+    let application_id = application["application_id"].as_str().unwrap();
+    let version = json!({"version_name": "1"});
+    node.admin.post("/v2/applications/shop/versions", &version).await.ok();
+    let artifact = json!({"artifact_type": "source", "artifact_keys": {"uuid": source_id}});
+    node.admin.post("/v2/applications/shop/versions/1/artifacts", &artifact).await.ok();
+
+    for path in [format!("sources/{source_id}"), format!("applications/{application_id}")] {
+        let text = page(&node, &format!("/console/{path}")).await;
+
+        assert!(text.contains("<span class=\"soft\">No known findings<"), "{path}: {text}");
+        assert!(!text.contains(">no findings<"), "{path}: {text}");
+    }
+}
+
+#[tokio::test]
 async fn accepted_findings_are_counted_as_hidden() {
     let (node, _registry) = node_with_assets().await;
     let request = json!({"subject": {"vulnerability": "CVE-2030-0001"}, "reason": "unused"});
