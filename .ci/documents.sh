@@ -17,7 +17,7 @@ source benchmarks/lib.sh
 need cargo python3 jq
 
 KEDGECTL=${KEDGECTL:-$(target_dir)/debug/kedgectl}
-[ -x "$KEDGECTL" ] || cargo build --package kedgectl --locked --quiet
+[ -x "$KEDGECTL" ] || cargo build --bin kedgectl --locked --quiet
 
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT

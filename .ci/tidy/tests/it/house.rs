@@ -395,8 +395,8 @@ fn every_crate_takes_lints_and_versions_from_the_workspace() {
         if !manifest.contains("[lints]\nworkspace = true") {
             broken.push(format!("{name}: lints must come from the workspace"));
         }
-        // This is the root of the separate `fuzz` workspace.
-        if manifest.contains("[workspace.dependencies]") {
+        // One is the root of the separate `fuzz` workspace, and the other is generated.
+        if manifest.contains("[workspace.dependencies]") || manifest.contains("BEGIN HAKARI") {
             continue;
         }
         for line in manifest.lines().map(str::trim) {

@@ -1,5 +1,6 @@
 //! The project rules, with one module for each subject.
 
+mod features;
 mod house;
 mod locations;
 mod manual;
