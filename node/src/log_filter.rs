@@ -163,7 +163,9 @@ mod tests {
             .skip(1)
             .map(|package| (name(package), package.contains("\n \"tracing\"")))
             .collect();
-        for (name, logs) in &packages {
+
+        // That crate has no code. It only selects the features of dependencies.
+        for (name, logs) in packages.iter().filter(|(name, _)| name != "kedge_features") {
             let is_missing =
                 *logs && name.starts_with("kedge") && !TARGETS.contains(&name.as_str());
             assert!(!is_missing, "{name} is not in TARGETS");

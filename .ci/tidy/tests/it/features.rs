@@ -12,10 +12,10 @@ fn libraries(selection: &[&str], edges: &str) -> BTreeSet<String> {
         .args(selection)
         .current_dir(root())
         .output()
-        .unwrap();
+        .expect("cargo runs the tests");
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
 
-    let text = String::from_utf8(output.stdout).unwrap();
+    let text = String::from_utf8_lossy(&output.stdout);
     text.lines().map(|line| line.trim_end_matches("(*)").trim().to_owned()).collect()
 }
 

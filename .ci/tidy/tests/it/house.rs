@@ -391,12 +391,17 @@ fn the_node_knows_the_variables_of_the_command_line() {
 fn every_crate_takes_lints_and_versions_from_the_workspace() {
     let mut broken = Vec::new();
     for (path, manifest) in manifests() {
+        // This manifest is generated, and its crate has no code.
+        if manifest.contains("BEGIN HAKARI") {
+            continue;
+        }
+
         let name = relative(&path);
         if !manifest.contains("[lints]\nworkspace = true") {
             broken.push(format!("{name}: lints must come from the workspace"));
         }
-        // One is the root of the separate `fuzz` workspace, and the other is generated.
-        if manifest.contains("[workspace.dependencies]") || manifest.contains("BEGIN HAKARI") {
+        // This is the root of the separate `fuzz` workspace.
+        if manifest.contains("[workspace.dependencies]") {
             continue;
         }
         for line in manifest.lines().map(str::trim) {
