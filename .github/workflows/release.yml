@@ -39,5 +39,5 @@ jobs:
         env:
           GH_TOKEN: ${{ github.token }}
         run: |
-          notes=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/$GITHUB_REF_NAME/docs/reference/upgrade-notes.md
+          notes=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/$GITHUB_REF_NAME/CHANGELOG.md
           gh release create "$GITHUB_REF_NAME" /tmp/release/* --repo "$GITHUB_REPOSITORY" --notes "Upgrade notes: $notes"

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 /// The newest cluster version that this release supports. A command newer than the cluster's
 /// version is rejected until every node supports it and an operator has finalized the upgrade.
-pub const LEVEL: u32 = 27;
+pub const LEVEL: u32 = 28;
 
 /// The cluster version of the first release. State that stores no version counts as version 1. This
 /// applies to the first entries of every log. It also applies to the entire log of a released node
@@ -18,6 +18,9 @@ pub const LEVEL_FIRST: u32 = 5;
 
 /// From this cluster version on, a node's re-analysis does not wait for approval as an import does.
 pub const OWN_ANALYSIS_LEVEL: u32 = 22;
+
+/// From this cluster version on, old vulnerability data is a gap.
+pub const DATA_EXPIRY_LEVEL: u32 = 28;
 
 /// From this cluster version on, VEX documents may be larger than older nodes can read.
 pub const LARGE_VEX_LEVEL: u32 = 6;
