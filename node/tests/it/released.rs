@@ -8,6 +8,7 @@ use kedge::environment::Environment;
 use kedge::offline::{OfflineCommand, run};
 use kedge_cluster::offline::inspect::Inspection;
 use kedge_model::cluster::LEVEL;
+use kedge_policy::default::DEFAULT_POLICY_ID;
 use kedge_testkit::node::{Client, TestNode};
 use reqwest::StatusCode;
 use serde_json::Value;
@@ -60,12 +61,17 @@ fn check(was: &Value, is: &Value, place: &str) -> Result<(), String> {
                 }
             })
         }
-        (was, is) if was == is => Ok(()),
+        // This stands for a time after the data was written.
+        (was, is) if was == is || was == "later" => Ok(()),
         (was, is) => Err(format!("{place}: {was} became {is}")),
     }
 }
 
-async fn check_answers(admin: &Client, answers: &Value, is_asked: impl Fn(&str) -> bool) {
+pub(crate) async fn check_answers(
+    admin: &Client,
+    answers: &Value,
+    is_asked: impl Fn(&str) -> bool,
+) {
     for (name, was) in answers.as_object().unwrap().iter().filter(|(name, _)| is_asked(name)) {
         let (client, path) = match name.split_once(' ') {
             Some((account, path)) => (admin.acting_in(account), path),
@@ -76,10 +82,11 @@ async fn check_answers(admin: &Client, answers: &Value, is_asked: impl Fn(&str) 
         // A parameter's value is returned verbatim.
         let is = serde_json::from_str(&answer.text).unwrap_or(Value::String(answer.text));
         let mut was = was.clone();
-        // A member reports the version that it currently runs.
+        // A member reports the version that it currently runs, and its current address.
         if path == "/kedge/v1/cluster/members" {
             for member in was["members"].as_array_mut().unwrap() {
-                member.as_object_mut().unwrap().remove("version");
+                let fields = member.as_object_mut().unwrap();
+                fields.retain(|name, _| !["version", "level", "address"].contains(&name.as_str()));
             }
         }
         // Gaps are computed for each request, and only their codes are stable.
@@ -87,7 +94,21 @@ async fn check_answers(admin: &Client, answers: &Value, is_asked: impl Fn(&str) 
         for gap in gaps.into_iter().flatten() {
             gap.as_object_mut().unwrap().remove("message");
         }
+        if path.starts_with("/v2/policies") {
+            forget_default_rules(&mut was);
+        }
         check(&was, &is, name).unwrap();
+    }
+}
+
+/// An unedited default policy gets the rules of each release.
+fn forget_default_rules(answer: &mut Value) {
+    if let Some(policies) = answer.as_array_mut() {
+        policies.iter_mut().for_each(forget_default_rules);
+    } else if answer["policy_id"] == DEFAULT_POLICY_ID {
+        let fields = answer.as_object_mut().unwrap();
+        fields
+            .retain(|name, _| !["policy", "description", "last_updated"].contains(&name.as_str()));
     }
 }
 
