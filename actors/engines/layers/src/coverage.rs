@@ -2,15 +2,15 @@
 //! that indicates that software is present. A file that is neither read nor covered by another file
 //! is a *leftover*, and is reported.
 
-use crate::databases::{APK_DATABASES, DPKG_STATUS};
+use crate::bundles::bundled_projects;
 use crate::links::split;
 use crate::locks::{Locks, Project, project_of, upward};
 use crate::merged::Sighting;
 use crate::stack::Place;
+use crate::test_data::is_for_development;
 use crate::tree::Squash;
 use crate::uncovered;
-use kedge_artifact::distro::Distro;
-use kedge_artifact::image::{FileKind, Platform};
+use kedge_artifact::image::FileKind;
 use kedge_artifact::package::{Package, PackageKind};
 use kedge_artifact::problem::Problem;
 use kedge_artifact::provenance::Provenance;
@@ -19,11 +19,11 @@ use kedge_catalogers::declaration::Declaration;
 use kedge_catalogers::evidence::{self, Evidence, Role};
 use kedge_catalogers::{
     CatalogResult, DEVELOPMENT_NOT_READ, DEVELOPMENT_VERSION_NOT_EXACT, LOCK_NOT_ENFORCED,
-    SelectedReader, VERSION_NOT_EXACT,
+    REQUIREMENTS_INCOMPLETE, SelectedReader, VERSION_NOT_EXACT,
 };
 use std::collections::{BTreeMap, HashMap, HashSet};
 
-const DATABASE_NOT_READ: &str = "package_database_not_read";
+pub(crate) const DATABASE_NOT_READ: &str = "package_database_not_read";
 pub(crate) const OS_NOT_SUPPORTED: &str = "os_not_supported";
 
 /// A visible file that matches the evidence table.
@@ -102,6 +102,8 @@ struct Cover<'i> {
     assembly_lists: HashSet<&'i str>,
     /// Directories with a Plug'n'Play registry that was read.
     loaders: HashSet<&'i str>,
+    /// The npm projects of an image whose dependencies are in a bundle.
+    bundled: HashSet<String>,
     /// The target is a project's source tree, not an image or a root file system.
     is_project: bool,
 }
@@ -126,6 +128,7 @@ impl<'a> Squash<'a> {
         mark_shipped(&mut items);
         let cover = self.cover(&items, sightings, is_project);
         self.find_versions(sightings, &cover);
+        self.find_indirect_requirements(sightings, &cover);
         self.downgrade_test_data_gaps(is_project);
         let mut leftovers = self.modules_without_metadata(sightings);
         if is_project {
@@ -229,7 +232,7 @@ impl<'a> Squash<'a> {
                 is_independent: split(&visible.path).1 == "package.json"
                     && !is_build_output(&visible.path)
                     && self.of_manifest(&visible.path) != Provenance::Local,
-                is_for_development: evidence::is_for_development(&visible.path),
+                is_for_development: is_for_development(&self.stack, &visible.path),
                 is_read: selected.is_some_and(|it| !matches!(it, SelectedReader::Binary)),
             })
         });
@@ -305,6 +308,14 @@ impl<'a> Squash<'a> {
                 | Role::Windows => {}
             }
         }
+
+        let is_unread_lock = |item: &Item<'_>| {
+            item.evidence.role == Role::LockFile(PackageKind::Npm) && !item.is_read
+        };
+        if !is_project && items.iter().any(is_unread_lock) {
+            cover.bundled = bundled_projects(self.stack.visible().iter().map(|it| &*it.path));
+        }
+
         if has_manifests || self.problems.iter().any(is_inexact) {
             cover.locks.add_packages(sightings);
         }
@@ -341,14 +352,37 @@ impl<'a> Squash<'a> {
         });
     }
 
+    /// Removes the gap of a handwritten requirements file if a lock file or an installation has the
+    /// indirect dependencies.
+    fn find_indirect_requirements(&mut self, sightings: &[Sighting], cover: &Cover<'_>) {
+        let is_resolved = |path: &str| {
+            let root = project_of(path);
+            let is_installed = |it: &Sighting| {
+                it.package.kind == PackageKind::Python
+                    && it.path.starts_with(root)
+                    && it.path.contains("-packages/")
+            };
+            cover.read_locks.contains_key(&(PackageKind::Python, root))
+                || sightings.iter().any(is_installed)
+        };
+
+        self.problems.retain(|problem| {
+            problem.code != REQUIREMENTS_INCOMPLETE
+                || !is_resolved(problem.place.trim_start_matches('/'))
+        });
+    }
+
     /// Downgrades gaps in test data, which is often malformed or unpinned on purpose. Outside a
     /// project, a malformed file may describe installed software.
     fn downgrade_test_data_gaps(&mut self, is_project: bool) {
+        let stack = &self.stack;
         let problems = self.problems.iter_mut().filter(|it| it.is_gap());
-        for problem in problems.filter(|it| evidence::is_for_development(&it.place)) {
+        for problem in
+            problems.filter(|it| is_for_development(stack, it.place.trim_start_matches('/')))
+        {
             let code = match problem.code.as_str() {
                 VERSION_NOT_EXACT => DEVELOPMENT_VERSION_NOT_EXACT,
-                "include_not_read" => DEVELOPMENT_NOT_READ,
+                "include_not_read" | REQUIREMENTS_INCOMPLETE => DEVELOPMENT_NOT_READ,
                 PACKED_NOT_READ | PROGRAM_VERSION_UNKNOWN if is_project => DEVELOPMENT_NOT_READ,
                 code if is_project && code.ends_with("_malformed") => DEVELOPMENT_NOT_READ,
                 _ => continue,
@@ -376,48 +410,6 @@ impl<'a> Squash<'a> {
             self.problems.push(Problem::info(code, format!("/{path}"), message + &more));
         }
     }
-
-    /// Reports an operating system whose packages are unknown.
-    pub(crate) fn account_for_os(
-        &mut self,
-        packages: &[Package],
-        distro: Option<&Distro>,
-        platform: Option<&Platform>,
-    ) {
-        if self.stack.visible().is_empty() {
-            self.problems.push(Problem::info("image_empty", "", "the image has no files"));
-        }
-        // The evidence table matches only regular files at these paths, but the paths may be links.
-        for path in [DPKG_STATUS].into_iter().chain(APK_DATABASES) {
-            let Some(visible) = self.stack.open(path) else { continue };
-            let entry = self.stack.entry(visible.place);
-            let what = match entry.kind {
-                FileKind::File if entry.size == 0 => continue,
-                FileKind::File | FileKind::Hardlink
-                    if self.stack.facts(visible.place).is_some() =>
-                {
-                    continue;
-                }
-                FileKind::File | FileKind::Hardlink => "package database was not read",
-                FileKind::Directory | FileKind::Symlink | FileKind::Special => {
-                    "package database is not a regular file"
-                }
-            };
-            self.problems.push(Problem::degraded(DATABASE_NOT_READ, format!("/{path}"), what));
-        }
-        if let Some(os) = platform.map(|it| it.os.as_str()).filter(|os| is_unsupported(os)) {
-            self.problems.retain(|problem| problem.code != OS_NOT_SUPPORTED);
-            let what = format!("no feed covers {os}, so the operating system was not checked");
-            self.problems.push(Problem::degraded(OS_NOT_SUPPORTED, os, what));
-        } else if !packages.iter().any(|package| package.kind.is_os()) {
-            let what = "the distribution has no package database, so its packages are unknown";
-            self.problems.push(match distro {
-                Some(distro) => Problem::degraded("package_database_missing", distro.label(), what),
-                None if self.windows.is_some() => return,
-                None => Problem::info("no_os_packages", "", "no OS packages found"),
-            });
-        }
-    }
 }
 
 /// A project that another one needs at run time is not an example.
@@ -439,10 +431,6 @@ fn is_build_output(path: &str) -> bool {
 
 fn is_inexact(problem: &Problem) -> bool {
     matches!(problem.code.as_str(), VERSION_NOT_EXACT | DEVELOPMENT_VERSION_NOT_EXACT)
-}
-
-fn is_unsupported(os: &str) -> bool {
-    matches!(os, "freebsd" | "netbsd" | "openbsd" | "solaris" | "illumos" | "darwin")
 }
 
 /// Returns the leftover of an item, if any, and whether its declared packages are used.
@@ -485,8 +473,14 @@ fn outcome(item: &Item<'_>, cover: &Cover<'_>) -> (Option<Leftover>, bool) {
             true,
             "the package list of Yarn Plug'n'Play was not read",
         ),
-        _ if item.is_read || item.has_packages() => None,
+        // Only the Java archives in a ZIP file are read.
+        _ if item.is_read && item.evidence.role != Role::Archive || item.has_packages() => None,
         Role::LockFile(kind) if cover.read_locks.contains_key(&(kind, item.root())) => None,
+        Role::LockFile(PackageKind::Npm) if cover.bundled.contains(item.root()) => {
+            let cause = "the image has this project's built code without node_modules, so its \
+                 dependencies are unknown; add `--catalogers +declared`, or for a node, import the SBOM of such a scan";
+            item.leftover_with("lock_file_not_read", true, cause.to_owned())
+        }
         Role::LockFile(_) if item.evidence.remedy.is_empty() => {
             let cause = "the cataloger for this lock file is disabled, which is the default for images; \
                  add `--catalogers +declared`";
@@ -504,7 +498,7 @@ fn outcome(item: &Item<'_>, cover: &Cover<'_>) -> (Option<Leftover>, bool) {
         role @ (Role::ApplicationArchive | Role::PackageArchive | Role::Archive) => {
             let is_gap = role == Role::ApplicationArchive
                 || role == Role::PackageArchive && is_project && !is_build_output(&item.path);
-            item.leftover("archive_not_read", is_gap, "the archive was not opened")
+            item.leftover("archive_not_read", is_gap, "the archive was not unpacked")
         }
         Role::BundledLibrary | Role::SystemLibrary => {
             let cause = "no package database lists the library, and its version was not recognized";

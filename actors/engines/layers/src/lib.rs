@@ -16,6 +16,7 @@
 //! is untrusted and is bounded by [`limits`].
 
 pub mod budget;
+mod bundles;
 mod caches;
 pub mod captured;
 pub mod collect;
@@ -61,4 +62,5 @@ pub mod tar;
 pub mod test_data;
 pub mod tree;
 mod uncovered;
+mod unknown_system;
 pub mod windows;

@@ -1,5 +1,5 @@
 //! Java archives (JAR, WAR, EAR and similar) and the archives nested in them, read from memory with
-//! `zip`. `gradle`, `sbt` and `pom` catalog source projects instead.
+//! `zip`, also inside ZIP files. `gradle`, `sbt` and `pom` catalog source projects instead.
 //!
 //! An archive's *coordinates* are its group, artifact and version. `identity` determines them:
 //!
@@ -49,6 +49,7 @@ use self::skim::{Contents, Keep};
 use self::zip::{Archive, Member, ZipError};
 use super::octets::{FileProblems, cut};
 use super::{CatalogResult, Cataloger, CatalogerInput, Containment, Reads, Want};
+use crate::evidence::is_in_installed_package;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::hash::Hash;
 use kedge_artifact::java::CLASSES_NOT_IDENTIFIED;
@@ -61,8 +62,10 @@ pub(super) const CATALOGER: Cataloger = Cataloger {
     name: "java",
     about: "Java archives, including nested ones: jar, war, ear",
     reads: Reads::Installed,
-    version: 8,
-    endings: &[".jar", ".war", ".ear", ".par", ".sar", ".nar", ".jpi", ".hpi", ".kar", ".lpkg"],
+    version: 9,
+    endings: &[
+        ".jar", ".war", ".ear", ".par", ".sar", ".nar", ".jpi", ".hpi", ".kar", ".lpkg", ".zip",
+    ],
     wants,
     catalog,
 };
@@ -74,11 +77,20 @@ pub const VERSION_UNKNOWN: &str = "java_version_unknown";
 pub const NAME_NOT_CONFIRMED: &str = "the content does not confirm the name of the archive";
 
 fn wants(path: &str, _mode: u32, size: u64) -> Want {
-    match names::is_archive(path.as_bytes()) {
-        true if size > ARCHIVE_BYTES_MAX => Want::Skimmed { contents: Contents::Java },
-        true => Want::Whole { bytes_max: ARCHIVE_BYTES_MAX },
-        false => Want::No,
+    let is_wanted =
+        names::is_archive(path.as_bytes()) || is_zip(path) && !is_in_installed_package(path);
+
+    if !is_wanted {
+        Want::No
+    } else if size > ARCHIVE_BYTES_MAX {
+        Want::Skimmed { contents: Contents::Java }
+    } else {
+        Want::Whole { bytes_max: ARCHIVE_BYTES_MAX }
     }
+}
+
+fn is_zip(path: &str) -> bool {
+    path.rsplit_once('.').is_some_and(|(_, extension)| extension == "zip")
 }
 
 /// Selects the members to keep when skimming a large archive. Other members keep only their names.
@@ -105,7 +117,14 @@ fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
         live_left: LIVE_BYTES_MAX,
         licenses: licensing::LicenseReader::new(),
     };
-    walk.archive(file.bytes, &format!("/{}", file.path), 0, None);
+
+    let place = format!("/{}", file.path);
+    if is_zip(file.path) {
+        walk.container(file.bytes, &place);
+    } else {
+        walk.archive(file.bytes, &place, 0, None);
+    }
+
     CatalogResult {
         packages: walk.packages,
         holds: walk.holds,
@@ -143,6 +162,17 @@ struct RelevantMembers<'a> {
 impl Walk {
     fn degraded(&mut self, code: &str, place: &str, message: impl Into<String>) {
         self.problems.push(Problem::degraded(code, place, message));
+    }
+
+    /// Catalogs the Java archives in a ZIP file. Most such files have only data, so damage is no gap.
+    fn container(&mut self, bytes: &[u8], place: &str) {
+        let Ok(archive) = Archive::open(bytes) else { return };
+
+        for member in archive.members().map_while(Result::ok) {
+            if names::is_archive(member.name) {
+                self.nested(&archive, &member, place, 0, None);
+            }
+        }
     }
 
     /// Catalogs one archive. `outer` is the package of the enclosing archive.

@@ -577,11 +577,26 @@ fn non_archives_are_detected_by_content() {
 }
 
 #[test]
+fn a_zip_file_has_only_the_packages_of_its_java_archives() {
+    let library = Jar::default().pom("org.e", "inner", "1.2").end();
+    let plugin = Jar::default().deflated("lib/inner-1.2.jar", &library).end();
+    let found = read("opt/audit-1.0.zip", &plugin);
+    assert_eq!(listed(&found), ["org.e:inner 1.2"]);
+    assert_eq!(found.packages[0].locations[0].path, "/opt/audit-1.0.zip!lib/inner-1.2.jar");
+
+    let data = Jar::default().deflated("prices.csv", b"1,2").end();
+    for bytes in [&data[..], &data[..20]] {
+        let found = read("opt/prices-1.0.zip", bytes);
+        assert!(found.packages.is_empty() && found.problems.is_empty());
+    }
+}
+
+#[test]
 fn wants_archives_by_extension() {
-    for path in ["a/b.jar", "b.WAR", "x.ear", "x.hpi", "x.lpkg"] {
+    for path in ["a/b.jar", "b.WAR", "x.ear", "x.hpi", "x.lpkg", "a.zip"] {
         assert_ne!(wants(path, 0o644, 1), Want::No, "{path}");
     }
-    for path in ["jar", "a.jar/b", "a.zip", "x.jarx"] {
+    for path in ["jar", "a.jar/b", ".yarn/cache/a.zip", "x.jarx"] {
         assert_eq!(wants(path, 0o644, 1), Want::No, "{path}");
     }
 }

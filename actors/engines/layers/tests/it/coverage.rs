@@ -251,10 +251,11 @@ fn installed_packages_and_requirements_cover_a_manifest() {
         ("api/pyproject.toml", "[project]\ndependencies = ['Flask', 'colorama; os_name==\"nt\"']");
     let metadata = "api/.venv/lib/python3.12/site-packages/flask-3.0.0.dist-info/METADATA";
     assert_eq!(gaps(&project(&[manifest, (metadata, "Name: Flask\nVersion: 3.0.0\n")])), NONE);
-    assert_eq!(gaps(&project(&[manifest, ("api/requirements.lock", "flask==3.0.0")])), NONE);
+    let pins = "flask==3.0.0\nwerkzeug==3.0.0";
+    assert_eq!(gaps(&project(&[manifest, ("api/requirements.lock", pins)])), NONE);
     assert_eq!(gaps(&project(&[manifest, ("api/requirements.txt", "pytest==8.0.0")])).len(), 1);
     let computed = ("setup.py", "setup(install_requires=open('requirements.txt').readlines())");
-    assert_eq!(gaps(&project(&[computed, ("requirements.txt", "flask==3.0.0")])), NONE);
+    assert_eq!(gaps(&project(&[computed, ("requirements.txt", pins)])), NONE);
     assert_eq!(gaps(&project(&[computed, ("requirements-dev.txt", "pytest==8.0.0")])).len(), 1);
 }
 
@@ -274,7 +275,7 @@ fn unread_development_dependencies_are_a_remark() {
 
 #[test]
 fn a_pin_in_one_service_does_not_cover_another() {
-    let files = [("a/requirements.txt", "flask==3.0.0"), ("b/requirements.txt", "flask")];
+    let files = [("a/requirements.txt", "idna==3.0"), ("b/requirements.txt", "idna")];
     assert_eq!(gaps(&project(&files)), ["version_not_exact /b/requirements.txt"]);
 }
 
@@ -351,6 +352,22 @@ fn a_lock_file_without_a_reader_is_a_gap_unless_another_is_beside_it() {
 }
 
 #[test]
+fn the_lock_file_of_a_bundle_is_a_gap_in_an_image() {
+    let gaps_with = |paths: &[&str]| {
+        let mut files = vec![("srv/app/package-lock.json", NPM_LOCK)];
+        files.extend(paths.iter().map(|path| (*path, "x")));
+        gaps(&analyze(&image(), &files))
+    };
+
+    let bundle = "srv/app/dist/server.js";
+    assert_eq!(gaps_with(&[bundle]), ["lock_file_not_read /srv/app/package-lock.json"]);
+
+    assert_eq!(gaps_with(&[bundle, "srv/app/node_modules/a/index.js"]), NONE);
+    assert_eq!(gaps_with(&[bundle, "srv/node_modules/a/index.js"]), NONE);
+    assert_eq!(gaps_with(&["srv/app/dist/style.css", "srv/app/src/a.js", "srv/dist/a.js"]), NONE);
+}
+
+#[test]
 fn plug_and_play_modules_are_installed_in_an_image_and_locked_in_a_project() {
     let registry = r#"{"packageRegistryData": [["ms", [["npm:0.7.0",
         {"packageLocation": "./.yarn/cache/ms.zip/node_modules/ms/"}]]]]}"#;
@@ -394,16 +411,16 @@ fn requirements_include_and_constrain_each_other() {
     let sbom = project(&[
         (
             "requirements.txt",
-            "# comment \\\nidna==2.8\n-r requirements/test.txt\n-c requirements/../reqs/pins.txt\nFlask",
+            "# comment \\\nidna==2.8\n-r requirements/test.txt\n-c requirements/../reqs/pins.txt\nClick",
         ),
         (
             "requirements/test.txt",
             "https://files.example/six-1.15.0-py2.py3-none-any.whl#sha256=00",
         ),
-        ("reqs/pins.txt", "flask==2.0.1"),
+        ("reqs/pins.txt", "click==8.0.1"),
         ("Requirements-Dev.txt", "-r requirements.txt\n-r gone.txt\npytest==8.0.0"),
     ]);
-    assert_eq!(packages(&sbom), "flask 2.0.1, idna 2.8, pytest 8.0.0*, six 1.15.0");
+    assert_eq!(packages(&sbom), "click 8.0.1, idna 2.8, pytest 8.0.0*, six 1.15.0");
     assert_eq!(gaps(&sbom), NONE);
     for line in
         ["-r gone.txt", "--requirement=../up.txt", "-rhttps://user:secret@files.example/r.txt"]
@@ -424,6 +441,7 @@ fn archives_that_are_not_opened() {
         ("libs/okhttp.aar", true, false),
         ("dist/shop-1.0-py3-none-any.whl", false, false),
         ("data/export.tar.gz", false, false),
+        ("data/export.zip", false, false),
     ] {
         let files = [(path, "PK")];
         for (sbom, is_gap) in
@@ -586,12 +604,35 @@ fn a_conan_version_range_is_a_gap() {
 }
 
 #[test]
-fn requirements_without_indirect_dependencies_have_a_remark() {
-    let has_it =
-        |text| has_remark(&project(&[("requirements.txt", text)]), "requirements_incomplete");
+fn requirements_without_indirect_dependencies_are_a_gap() {
+    let handwritten = ("requirements.txt", "Flask==3.0.0");
+    assert_eq!(gaps(&project(&[handwritten])), ["requirements_incomplete /requirements.txt"]);
 
-    assert!(has_it("Flask==3.0.0"));
-    assert!(!has_it("Flask==3.0.0\nWerkzeug==3.0.1"));
+    assert_eq!(gaps(&project(&[("requirements.txt", "Flask==3.0.0\nWerkzeug==3.0.1")])), NONE);
+    assert_eq!(gaps(&project(&[("docs/requirements.txt", handwritten.1)])), NONE);
+
+    let installed = (
+        ".venv/lib/python3.13/site-packages/werkzeug-3.0.1.dist-info/METADATA",
+        "Name: Werkzeug\nVersion: 3.0.1\n",
+    );
+    assert_eq!(gaps(&project(&[handwritten, installed])), NONE);
+}
+
+#[test]
+fn a_directory_that_builds_an_image_ships_whatever_its_name() {
+    let manifest = r#"{"name": "mail", "dependencies": {"left": "^2"}}"#;
+    let gaps_in = |directory: &str, recipe: &str| {
+        let paths = ["package.json", recipe].map(|name| format!("{directory}/{name}"));
+        gaps(&project(&[(&paths[0], manifest), (&paths[1], "FROM node")]))
+    };
+
+    assert_eq!(
+        gaps_in("services/templates", "Dockerfile"),
+        ["lock_file_missing /services/templates/package.json"]
+    );
+    assert_eq!(gaps_in("services/templates", "README"), NONE);
+    assert_eq!(gaps_in("examples/with-docker", "Dockerfile"), NONE);
+    assert_eq!(gaps_in("tests", "Dockerfile"), NONE);
 }
 
 #[test]
