@@ -71,6 +71,7 @@ def mirror(folder: Path) -> None:
     write(folder / "secdb.alpinelinux.org/index.html", '<a href="v3.17/">v3.17/</a>')
     write(folder / "secdb.alpinelinux.org/v3.17/main.json",
           {"distroversion": "v3.17", "reponame": "main", "packages": fixes})
+    write(folder / "secdb.alpinelinux.org/v3.17/community.json", {"distroversion": "v3.17", "packages": []})
     alma = folder / "github.com/AlmaLinux/osv-database/advisories/almalinux9"
     for at, (name, _, epoch, version, release) in enumerate(RPMS):
         advisory(alma, f"ALSA-2030:{1000 + at}", "AlmaLinux:9", name, f"{epoch}:{version}-{release}.1")

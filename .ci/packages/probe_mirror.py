@@ -149,6 +149,7 @@ def alpine(fix: Fix) -> Files:
     """Also writes the feeds of the same format that have no probe."""
     branch = "edge" if fix.release == "edge" else f"v{fix.release}"
     yield f"secdb.alpinelinux.org/{branch}/main.json", secdb(fix) | {"reponame": "main", "distroversion": branch}
+    yield f"secdb.alpinelinux.org/{branch}/community.json", {"distroversion": branch, "packages": []}
     yield f"{OSV}/Alpine/all.zip", osv(fix, f"Alpine:{branch}", "ALPINE")
     yield "packages.wolfi.dev/os/security.json", secdb(fix)
 

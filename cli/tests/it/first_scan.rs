@@ -63,8 +63,19 @@ fn secdb() -> Vec<StubResponse> {
     ]
 }
 
+/// An unrated finding could be known exploited, so a gate needs this catalog.
+fn kev() -> Vec<StubResponse> {
+    let catalog =
+        json!({"vulnerabilities": [{"cveID": "CVE-2029-0001", "dateAdded": "2029-01-01"}]});
+    vec![document("GET /www.cisa.gov/", &catalog)]
+}
+
 /// NVD's API, its file of recent changes and its files for 2029 and 2030.
 fn nvd() -> Vec<StubResponse> {
+    nvd_with(CVE)
+}
+
+fn nvd_with(cve: &str) -> Vec<StubResponse> {
     let page = |id: &str| {
         let metric = json!({"source": "nvd@nist.gov", "cvssData": {"vectorString": CRITICAL}});
         let record = json!({
@@ -73,10 +84,10 @@ fn nvd() -> Vec<StubResponse> {
         json!({"totalResults": 1, "format": "NVD_CVE", "vulnerabilities": [{"cve": record}]})
     };
     vec![
-        document("GET /services.nvd.nist.gov/rest/json/cves/2.0?cveIds=", &page(CVE)),
+        document("GET /services.nvd.nist.gov/rest/json/cves/2.0?cveIds=", &page(cve)),
         document("GET /nvd.nist.gov/feeds/json/cve/2.0/nvdcve-2.0-mod", &page("CVE-2030-0002")),
         document("GET /nvd.nist.gov/feeds/json/cve/2.0/nvdcve-2.0-2029", &page("CVE-2029-0001")),
-        document("GET /nvd.nist.gov/feeds/json/cve/2.0/nvdcve-2.0-2030", &page(CVE)),
+        document("GET /nvd.nist.gov/feeds/json/cve/2.0/nvdcve-2.0-2030", &page(cve)),
     ]
 }
 
@@ -176,8 +187,9 @@ fn other_ecosystems_are_fetched_for_an_unrated_cve_only_while_the_gate_passes() 
 
 #[test]
 fn an_offline_gate_passes_an_unrated_cve_after_a_scan_has_tried_every_source() {
-    let scanner = Scanner::new(secdb());
-    assert_eq!(scanner.scan(ALPINE, &["--fail-on", "high"]).code, 0);
+    let scanner = Scanner::new([secdb(), kev(), nvd_with("CVE-2030-0003")].concat());
+    let online = scanner.scan(ALPINE, &["--fail-on", "high"]);
+    assert_eq!(online.code, 0, "{online:?}");
 
     let offline = scanner.scan(ALPINE, &["--fail-on", "high", "--offline"]);
 
@@ -237,6 +249,7 @@ fn a_gate_asks_again_for_documents_that_an_earlier_scan_did_not_find() {
     let community_package = ALPINE.replace("widget", "gadget");
     let first = scanner.scan(&community_package, &["--fail-on", "high"]);
     assert!(first.stderr.contains("the mirror lacks v3.22/community.json"), "{first:?}");
+    assert!(first.code == 1 && first.stderr.contains("must have community.json"), "{first:?}");
     assert_eq!(severities(&scanner.scan(ALPINE, &[])), ["unknown"]);
 
     let packages = json!([{"pkg": {"name": "gadget", "secfixes": {"1.0-r1": [CVE]}}}]);
@@ -250,10 +263,22 @@ fn a_gate_asks_again_for_documents_that_an_earlier_scan_did_not_find() {
 }
 
 #[test]
+fn a_mirror_without_nvd_has_a_gap_unless_nvd_is_disabled() {
+    let scanner = Scanner::new([secdb(), kev()].concat());
+    let run = scanner.scan(ALPINE, &["--fail-on", "high"]);
+    assert!(run.code == 1 && run.stderr.contains("if a mirror omits NVD"), "{run:?}");
+
+    scanner.home.ok(&["db", "update", "--driver", "alpine", "--driver", "kev", "--disable", "nvd"]);
+    assert_eq!(scanner.scan(ALPINE, &["--fail-on", "high"]).code, 0);
+}
+
+#[test]
 fn a_new_database_of_selected_feeds_has_a_gap_unless_nvd_is_disabled() {
     for (flags, code) in [(&[][..], 1), (&["--disable", "nvd"], 0)] {
-        let scanner = Scanner::new([secdb(), nvd()].concat());
-        scanner.home.ok(&[&["db", "update", "--driver", "alpine"], flags].concat());
+        let scanner = Scanner::new([secdb(), kev(), nvd()].concat());
+        scanner
+            .home
+            .ok(&[&["db", "update", "--driver", "alpine", "--driver", "kev"], flags].concat());
 
         assert_eq!(scanner.scan(ALPINE, &["--fail-on", "high"]).code, code);
     }

@@ -215,9 +215,12 @@ impl FeedSync {
         };
         let has_dropped_feed = self.has_dropped_feed || drivers.iter().any(is_withdrawn);
         // A new gap must be recorded even if nothing else has changed.
+        let has_no_result = |feed: &DriverResult| {
+            matches!(feed.state, DriverState::Failed { .. } | DriverState::Absent { .. })
+        };
         let has_new_gap = self.previous_id.is_some()
             && self.options.scopes.is_some()
-            && drivers.iter().any(|feed| matches!(feed.state, DriverState::Failed { .. }))
+            && drivers.iter().any(has_no_result)
             && self.state.lock().missing.iter().any(|it| !self.previous_missing.contains(it));
         let dataset =
             (is_fresh || has_dropped_feed || has_new_gap).then(|| self.assemble()).transpose()?;

@@ -11,7 +11,7 @@ use kedge_artifact::time::Timestamp;
 use kedge_products::catalog;
 
 use crate::matchers::kinds::{self, Data};
-use crate::matchers::{CPE, Context, Plan, place};
+use crate::matchers::{CPE, Context, Plan, os, place};
 use crate::rating::Ratings;
 use crate::support;
 
@@ -19,6 +19,21 @@ use crate::support;
 pub const NVD_DATA_MISSING: &str = "nvd_data_missing";
 
 const RATINGS_MISSING: &str = "ratings_missing";
+
+/// The source packages of Alpine's base image.
+const ALPINE_BASE: [&str; 11] = [
+    "alpine-base",
+    "alpine-baselayout",
+    "alpine-keys",
+    "apk-tools",
+    "busybox",
+    "ca-certificates",
+    "libc-dev",
+    "musl",
+    "openssl",
+    "pax-utils",
+    "zlib",
+];
 
 /// Returns a gap if OS packages should also be matched against NVD, but NVD has no data.
 pub(crate) fn unfixed_without_nvd(
@@ -83,7 +98,10 @@ pub(crate) fn pending_ratings(
         cves.any(|cve| source.is_rating_pending(cve))
     };
     if let count @ 1.. = findings.iter().filter(awaits_nvd).count() {
-        let what = format!("NVD has not been downloaded yet: findings without a severity: {count}");
+        let what = format!(
+            "NVD has not been downloaded yet: findings without a severity: {count}; if a mirror \
+             omits NVD, add it there or disable the feed"
+        );
         return Some(Problem::error(RATINGS_MISSING, "", what));
     }
 
@@ -133,9 +151,30 @@ pub(crate) fn pending_supplements(
             Scope::Ecosystem { .. } => "GitHub's advisories and the malware records are missing",
             Scope::Distro { .. } => "the advisories of additional repositories are missing",
         };
-        gaps.extend(source.pending_supplement(&scope).map(|feed| gap(feed, effect)));
+
+        match source.pending_supplement(&scope) {
+            Some("alpine") if is_from_alpine_main(sbom, &scope, source) => {}
+            Some("alpine") => {
+                let effect =
+                    "community packages are not matched; a mirror must have community.json";
+                gaps.push(gap("alpine", effect));
+            }
+            Some(feed) => gaps.push(gap(feed, effect)),
+            None => {}
+        }
     }
     gaps
+}
+
+/// Returns true if every package is known to be from Alpine's `main` repository, whose data `source` has.
+/// The package database does not name repositories.
+fn is_from_alpine_main(sbom: &Sbom, scope: &Scope, source: &dyn AdvisorySource) -> bool {
+    let is_main = |name: &str| {
+        ALPINE_BASE.contains(&name) || source.rows(scope, name).is_ok_and(|rows| !rows.is_empty())
+    };
+
+    let packages = sbom.packages.iter().filter(|package| package.kind == PackageKind::Apk);
+    packages.map(os::source_name).all(is_main)
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

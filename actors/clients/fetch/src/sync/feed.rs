@@ -17,7 +17,8 @@ use futures::{StreamExt, TryStreamExt};
 use kedge_feeds::Source;
 use kedge_feeds::dataset::{Entry, InputManifest, MissingInput, NORMALIZER_VERSION, RETIRED};
 use kedge_feeds::source::{
-    AMAZON_EXTRAS, Documents, Format, GO_ADVISORIES, NVD_LOOKUPS, single_release,
+    AMAZON_EXTRAS, Documents, Format, GO_ADVISORIES, NVD_LOOKUPS, is_alpine_community,
+    single_release,
 };
 use kedge_task::{Blocking, try_blocking};
 use std::sync::Arc;
@@ -149,7 +150,7 @@ impl FeedSync {
 
         processed.sort_by_key(|(it, _)| requests.iter().position(|r| r.document == it.document));
         if source.documents == Documents::AlpineReleases {
-            self.require_main(source, &mut processed);
+            self.require_repositories(source, &mut processed);
         }
         let documents = self.commit(source, processed, old, obsolete).await?;
         if let Err(error) = cache.sweep(!is_partial && !is_copy) {
@@ -158,19 +159,26 @@ impl FeedSync {
         Ok(Ok(documents))
     }
 
-    /// Marks an Alpine release as failed if it has only `community.json`. Without `main.json`, its
-    /// base packages would look clean.
-    fn require_main(&self, source: &Source, processed: &mut [ProcessedDocument]) {
+    /// Records the repository that an Alpine release lacks, because its packages would look clean.
+    /// Without `main.json`, the release has also failed.
+    fn require_repositories(&self, source: &Source, processed: &mut [ProcessedDocument]) {
         let mut state = self.state.lock();
         for (result, _) in processed.iter_mut().filter(|(it, _)| it.state == DocumentState::Absent)
         {
-            let Some(release) = result.document.strip_suffix("main.json") else { continue };
-            if state.of_feed(source.name).any(|entry| entry.input.document.starts_with(release)) {
+            let release = result.document.split_inclusive('/').next().unwrap_or_default();
+            if !state.of_feed(source.name).any(|entry| entry.input.document.starts_with(release)) {
+                continue;
+            }
+
+            if result.document.ends_with("/main.json") {
                 let reason = format!("{}: document was not found", result.location);
                 result.state = DocumentState::Failed { reason, kept: false };
-                let (driver, document) = (source.name.to_owned(), result.document.clone());
-                state.missing.insert(MissingInput { driver, document });
+            } else if !is_alpine_community(&result.document) {
+                continue;
             }
+
+            let (driver, document) = (source.name.to_owned(), result.document.clone());
+            state.missing.insert(MissingInput { driver, document });
         }
     }
 
@@ -373,13 +381,19 @@ impl FeedSync {
         let location = self.options.base(source).to_string();
         let mut state = self.state.lock();
         let has_data = state.of_feed(source.name).next().is_some();
+
         // If only some scopes were requested, the feed may not have that release.
-        if self.options.scopes.is_some() || self.options.is_mirrored(source) && !has_data {
-            return DriverState::Absent { location };
-        }
-        if !has_data {
+        let is_absent =
+            self.options.scopes.is_some() || self.options.is_mirrored(source) && !has_data;
+
+        // Any other absent feed shows as a scope without data, but NVD rates the findings of all scopes.
+        if !has_data && (!is_absent || source.format == Format::Nvd) {
             let driver = source.name.to_owned();
             state.missing.insert(MissingInput { driver, document: String::new() });
+        }
+
+        if is_absent {
+            return DriverState::Absent { location };
         }
         DriverState::Failed {
             reason: format!("{location}: none of the feed's documents were found"),

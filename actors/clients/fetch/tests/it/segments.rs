@@ -126,21 +126,20 @@ async fn an_alpine_release_needs_its_main_repository() {
 }
 
 #[tokio::test]
-async fn a_release_is_not_covered_until_all_its_documents_have_arrived() {
+async fn a_release_is_incomplete_until_all_its_documents_have_arrived() {
     let place = TestDir::with_mirror();
     let community = "secdb.alpinelinux.org/v3.19/community.json";
     place.put(community, b"{");
     place.put(TRACKER, b"{");
     let first = run(&place.options(1000), None).await;
     let (alpine, debian) = (distro("alpine", "3.19"), distro("debian", "12"));
-    assert_eq!(opened(&first).coverage(&alpine), None);
-    assert_eq!(opened(&first).pending_feed(&alpine), Some("alpine"));
+    assert_eq!(opened(&first).pending_supplement(&alpine), Some("alpine"));
     assert_eq!(opened(&first).pending_feed(&debian), Some("debian"));
-    assert_eq!(opened(&first).pending_feed(&Scope::Cpe), None, "the mirror has no NVD");
+    assert_eq!(opened(&first).pending_feed(&Scope::Cpe), Some("nvd"), "the mirror has no NVD");
     assert!(opened(&first).coverage(&ecosystem("pypi")).is_some());
     place.put(community, br#"{"distroversion":"v3.19","packages":[]}"#);
     let second = run(&place.options(2000), Some(&first)).await;
-    assert!(opened(&second).coverage(&alpine).is_some());
+    assert_eq!(opened(&second).pending_supplement(&alpine), None);
     assert_eq!(opened(&second).pending_feed(&debian), Some("debian"));
 }
 

@@ -55,6 +55,7 @@ impl Source {
             Scope::Distro { .. } => {
                 matches!(self.format, Format::Rejections | Format::DebianAdvisories)
                     || matches!(document, AMAZON_EXTRAS | CONTENT_SETS)
+                    || super::is_alpine_community(document)
                     || self.name == "osv"
             }
         };
@@ -67,13 +68,15 @@ impl Source {
         let adds_findings = match scope {
             Scope::Cpe => self.format == Format::NvdOverrides,
             Scope::Ecosystem { name } => self.name == "osv" && name == "go",
-            Scope::Distro { .. } => document == AMAZON_EXTRAS,
+            Scope::Distro { .. } => {
+                document == AMAZON_EXTRAS || super::is_alpine_community(document)
+            }
         };
         adds_findings && self.is_used_for(document, scope)
     }
 
-    /// Returns true if the upstream always has the document, although a mirror may omit it without
-    /// causing a gap. A 404 from the upstream is then a failure.
+    /// Returns true if the upstream always has the document, although a mirror may omit it.
+    /// A 404 from the upstream is then a failure.
     #[must_use]
     pub fn is_always_published(&self, document: &str) -> bool {
         super::is_alpine_community(document)
