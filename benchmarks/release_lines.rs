@@ -1,7 +1,7 @@
 //! Replays builds through the node's rules for retired builds. `release_lines.py` compiles and runs it.
 //!
 //! Each input line is `build SECONDS TAG` or `list SECONDS`. The latter prints the tags that are current
-//! at that time. With the argument `minor`, the repository has a line for each minor version.
+//! at that time. With the argument `minor`, no minor version ends by inactivity.
 
 extern crate self as kedge_model;
 
@@ -31,8 +31,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
                 });
             }
             ["list", seconds] => {
+                let standings = Lines::new(&builds, |_| true).standings();
                 let lines = Lines::new(&builds, |_| has_minor_lines);
-                let standings = lines.standings();
                 let inactivity = lines.inactivity(seconds.parse::<i64>()? * 1000);
 
                 let current = (0..builds.len())

@@ -483,9 +483,6 @@ pub const REANALYSIS_RETRY_MIN_MS: i64 = 3_600_000;
 /// Attempts to re-analyze one image. They span 85 hours, which outlasts an outage over a weekend.
 pub const REANALYSIS_ATTEMPTS_MAX: u32 = 5;
 
-/// Age at which a feed is reported as stale: twelve missed syncs at the default interval.
-pub const FEED_STALE_MS: i64 = 3 * 24 * 3_600_000;
-
 /// Memory of the process that renders custom notification templates. The program itself needs
 /// about 20 MiB, and a template within `TEMPLATE_FUEL` less than 10 MiB.
 pub const TEMPLATE_MEMORY_BYTES: u64 = 128 << 20;

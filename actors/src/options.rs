@@ -212,6 +212,10 @@ pub struct FeedOptions {
     pub disabled: Vec<String>,
     /// Files with public keys (PEM). If set, only data signed with one of the keys can be imported.
     pub keys: Vec<String>,
+    /// Days after which synced data that its source has not confirmed is a gap; 0 means never.
+    pub max_age_days: u32,
+    /// Days after which the data of an imported bundle is a gap; 0 means never.
+    pub imported_max_age_days: u32,
 }
 
 impl FeedOptions {
@@ -239,6 +243,8 @@ impl Default for FeedOptions {
             base: std::collections::BTreeMap::new(),
             disabled: Vec::new(),
             keys: Vec::new(),
+            max_age_days: kedge_feeds::limits::DATA_AGE_DAYS_MAX,
+            imported_max_age_days: kedge_feeds::limits::IMPORTED_DATA_AGE_DAYS_MAX,
         }
     }
 }

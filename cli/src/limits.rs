@@ -103,3 +103,14 @@ pub(crate) const FIX_STEPS_MAX: usize = 2_000;
 
 /// Maximum packages that one command of a package manager updates, which keeps its line short.
 pub(crate) const UPDATED_PACKAGES_MAX: usize = 100;
+
+/// Items named in a list of places, causes or findings; the rest are counted.
+pub(crate) const LISTED_MAX: usize = 10;
+
+/// Policy results, secrets and unidentified programs that a report lists as the causes of a failed gate.
+/// The gate's summary counts all of them.
+pub(crate) const VIOLATIONS_MAX: usize = 500;
+
+/// How long a tag's gate waits for the analysis of an image that it has added. `image add --wait` has
+/// the same default.
+pub(crate) const TAG_ANALYSIS_WAIT: std::time::Duration = std::time::Duration::from_secs(30 * 60);

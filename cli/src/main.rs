@@ -21,6 +21,7 @@ mod credentials;
 mod environment;
 mod exit;
 mod foreign;
+mod gate;
 mod help;
 mod input;
 mod limits;

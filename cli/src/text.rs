@@ -1,5 +1,6 @@
 //! Parses and formats sizes, counts, times and durations.
 
+use crate::limits::LISTED_MAX;
 use kedge_artifact::time::Timestamp;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -164,6 +165,15 @@ pub(crate) fn skipped_statements(
     let reasons: Vec<String> =
         by_reason.iter().map(|(reason, count)| format!("{reason} {count}")).collect();
     format!("{skipped} of {} ({})", count_u64(total, "statement"), reasons.join(", "))
+}
+
+/// Joins the first items, and counts the rest.
+pub(crate) fn listed(items: &[String]) -> String {
+    let shown = items[..items.len().min(LISTED_MAX)].join(", ");
+    match items.len().saturating_sub(LISTED_MAX) {
+        0 => shown,
+        more => format!("{shown} and {more} more"),
+    }
 }
 
 #[cfg(test)]

@@ -2,7 +2,7 @@
 //! support was confirmed is always kept, with its sources.
 
 use super::Archives;
-use crate::estate::finding_list::current_sources;
+use crate::estate::finding_list::latest_sources;
 use crate::limits::EXPIRED_AT_ONCE_MAX;
 use crate::runtime::fault::Fault;
 use kedge_artifact::time::{DAY_MS, Timestamp};
@@ -26,8 +26,6 @@ pub struct Expirations {
     pub objects: Selected,
     /// Number of further objects that are kept, because they are supported versions or belong to one.
     pub in_use_count: u64,
-    /// Number of versions to delete that are supported by default.
-    pub supported_count: u64,
 }
 
 /// The IDs of the sources in the versions that remain.
@@ -53,13 +51,11 @@ fn add_old_versions(
     for owner in application::list(view, account)? {
         let mut versions = application::versions(view, account, &owner.id)?;
         for version in split_off_oldest(&mut versions, kept, |it| it.last_updated) {
-            if build::has_confirmed_support(view, &version)? {
+            if build::is_supported(view, &version)? {
                 expirations.in_use_count += 1;
                 remaining.push(version);
                 continue;
             }
-
-            expirations.supported_count += u64::from(build::is_supported(view, &version)?);
 
             let Version { application, id, name, last_updated, .. } = version;
             let name = format!("{}@{name}", owner.name);
@@ -102,7 +98,7 @@ fn add_old_sources(
     in_versions: &VersionSources,
 ) -> Read<()> {
     let sources = source::list(view, account)?;
-    let current = current_sources(&sources);
+    let current = latest_sources(&sources);
     let mut by_name: BTreeMap<_, Vec<&Source>> = BTreeMap::new();
     for source in &sources {
         by_name.entry((&source.name.host, &source.name.repository)).or_default().push(source);

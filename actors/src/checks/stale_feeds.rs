@@ -6,11 +6,12 @@ use crate::images::results::result;
 use crate::limits::CONFIRMED_VERDICTS_MAX;
 use crate::runtime::fault::Fault;
 use kedge_artifact::digest::Digest;
+use kedge_feeds::age::needed_labels;
 use kedge_model::asset::StoredAsset;
 use quick_cache::sync::Cache;
 use std::sync::Arc;
 
-/// The scopes of each SBOM in a generation, so that admission loads no SBOM while a feed is stale.
+/// The data that each SBOM needs in a generation, so that admission loads no SBOM while a feed is stale.
 pub(super) struct ScopeCache(Cache<(Digest, String), Arc<[String]>>);
 
 impl Default for ScopeCache {
@@ -24,8 +25,10 @@ impl Evaluator {
     pub async fn stale_feed(&self, asset: &dyn StoredAsset) -> Result<Option<FeedAge>, Fault> {
         let Some(data) = self.matcher.dataset().await? else { return Ok(None) };
         let now = self.shared.now();
-        let stalest = |scopes: &[String]| age::oldest(&data, scopes, now).filter(|it| it.is_stale);
-        if stalest(&[]).is_none() {
+        let limit = age::limit(&self.shared)?;
+
+        let oldest = data.manifest().inputs().map(|(_, input)| input.fetched).min();
+        if !oldest.is_some_and(|fetched| limit.is_stale(fetched, now)) {
             return Ok(None);
         }
 
@@ -33,10 +36,10 @@ impl Evaluator {
         let load = async {
             let sbom = self.results.sbom(asset).await?;
             let matches = self.matcher.findings(asset, None, sbom).await?;
-            Ok::<_, Fault>(matches.coverage.iter().map(|it| it.scope.clone()).collect())
+            Ok::<_, Fault>(needed_labels(&matches).into())
         };
-        let scopes = self.scopes.0.get_or_insert_async(&key, load).await?;
+        let labels = self.scopes.0.get_or_insert_async(&key, load).await?;
 
-        Ok(if scopes.is_empty() { None } else { stalest(&scopes) })
+        Ok(data.oldest_of(&labels, limit, now).filter(|age| age.is_stale))
     }
 }

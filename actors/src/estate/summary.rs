@@ -140,7 +140,8 @@ impl Estate {
         } else {
             timeout(SCOPES_WAIT, self.needed_scopes(account)).await.unwrap_or(Ok(Vec::new()))?
         };
-        Ok(age::oldest(&data, &scopes, self.indexer.shared.now()))
+        let shared = &self.indexer.shared;
+        Ok(age::oldest(&data, &scopes, age::limit(shared)?, shared.now()))
     }
 
     /// Returns the labels of the scopes needed by the images of one account, or of all accounts.

@@ -26,9 +26,10 @@ use crate::nodes::FailureLog;
 use cache_key::cache_key;
 use http::StatusCode;
 use kedge_api::kedge::admission::{
-    ParsedReview, PinAdmission, ReviewAdmission, ReviewQuery, WebhookAddress, parse_review,
+    NO_QUORUM_ANNOTATION, ParsedReview, PinAdmission, ReviewAdmission, ReviewQuery, WebhookAddress,
+    parse_review,
 };
-use kedge_client::{Client, Error, Request};
+use kedge_client::{BufferedResponse, Client, Error, Request};
 use parking_lot::Mutex;
 use quick_cache::sync::Cache;
 use serde_json::{Value, json};
@@ -78,6 +79,8 @@ type Reply = (StatusCode, String);
 
 enum NodeReply {
     Answer(String),
+    /// Only nodes without a quorum have answered.
+    Unconfirmed(String),
     /// The address is unknown, or the review is malformed.
     Rejected(Reply),
     /// No response, 429 or 5xx.
@@ -146,6 +149,11 @@ impl AdmissionHandler {
                 self.0.answers.insert(like, (text.as_str().into(), Instant::now()));
                 (StatusCode::OK, text)
             }
+            // Such a node may have missed the change that caused a cached denial.
+            NodeReply::Unconfirmed(text) => match self.cached(target, &like).filter(is_denial) {
+                Some(denial) => (StatusCode::OK, repeated(denial, &review)),
+                None => (StatusCode::OK, text),
+            },
             NodeReply::Rejected(reply) => reply,
             NodeReply::Unavailable(why) => match self.cached(target, &like) {
                 Some(answer) => (StatusCode::OK, repeated(answer, &review)),
@@ -159,9 +167,7 @@ impl AdmissionHandler {
         self.0.accepted.get(&target.address)?;
         let (text, received_at) = self.0.answers.get(like)?;
         let answer = serde_json::from_str::<Value>(&text).ok().filter(Value::is_object)?;
-        let is_denial =
-            answer["response"]["allowed"] == false || answer["status"]["allowed"] == false;
-        (is_denial || received_at.elapsed() < self.0.options.cache_ttl).then_some(answer)
+        (is_denial(&answer) || received_at.elapsed() < self.0.options.cache_ttl).then_some(answer)
     }
 
     async fn forward(&self, target: &Target, body: &[u8], deadline: Instant) -> NodeReply {
@@ -182,7 +188,23 @@ impl AdmissionHandler {
         let request = request.with_body("application/json", body.to_vec());
         // Redact the key: a proxy's error may quote the path, and kubectl users see these messages.
         let redacted = |text: &str| text.replace(target.address.key.as_str(), "[key]");
-        let why = match timeout_at(deadline, self.0.client.fetch_without_key(request)).await {
+
+        let unconfirmed = Arc::new(Mutex::new(None));
+        let latest = Arc::clone(&unconfirmed);
+        let has_quorum = move |response: &BufferedResponse| {
+            let text = String::from_utf8_lossy(&response.bytes);
+            let is_confirmed = !lacks_quorum(&text);
+            *latest.lock() = (!is_confirmed).then(|| text.into_owned());
+            is_confirmed
+        };
+
+        let result =
+            timeout_at(deadline, self.0.client.fetch_accepted(request, Box::new(has_quorum))).await;
+        if let Some(text) = unconfirmed.lock().take() {
+            return NodeReply::Unconfirmed(text);
+        }
+
+        let why = match result {
             Ok(Ok(answer)) => {
                 self.0.trouble.lock().record_success();
                 self.0.accepted.insert(target.address.clone(), ());
@@ -224,6 +246,16 @@ impl AdmissionHandler {
             "response": response});
         (StatusCode::OK, answer.to_string())
     }
+}
+
+fn is_denial(answer: &Value) -> bool {
+    answer["response"]["allowed"] == false || answer["status"]["allowed"] == false
+}
+
+fn lacks_quorum(text: &str) -> bool {
+    let answer: Value = serde_json::from_str(text).unwrap_or_default();
+    let mut bodies = [&answer["response"], &answer["status"]].into_iter();
+    bodies.any(|body| body["auditAnnotations"].get(NO_QUORUM_ANNOTATION).is_some())
 }
 
 /// Returns a 503 reply. The webhook's `failurePolicy` determines its effect.

@@ -97,10 +97,22 @@ impl Client {
     /// Like `fetch`, without an idempotency key. For requests that are safe to repeat, such as
     /// reports.
     pub fn fetch_without_key(&self, api_request: Request) -> Pending<'_, BufferedResponse> {
-        Box::pin(self.exchange(api_request, async |client, base, response| {
+        self.fetch_accepted(api_request, Box::new(|_| true))
+    }
+
+    /// Like `fetch_without_key`, but tries the next node if `accepts` rejects a response.
+    pub fn fetch_accepted(
+        &self,
+        api_request: Request,
+        accepts: Box<dyn Fn(&BufferedResponse) -> bool + Send + Sync>,
+    ) -> Pending<'_, BufferedResponse> {
+        Box::pin(self.exchange(api_request, async move |client, base, response| {
             let headers = response.headers().clone();
             let bytes = client.body(base, response, RESPONSE_BYTES_MAX).await?;
-            Ok(BufferedResponse { bytes, headers })
+
+            // A rejected response counts as no response.
+            let response = Some(BufferedResponse { bytes, headers }).filter(&accepts);
+            response.ok_or_else(|| Error::Timeout { node: base.to_string() })
         }))
     }
 

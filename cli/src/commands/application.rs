@@ -1,22 +1,18 @@
 //! `kedgectl application`: groups images and sources into application versions and reports on them.
 
 mod export;
+mod gates;
 mod record;
 pub(crate) mod version;
 
 use crate::Session;
 use crate::anchorectl;
-use crate::commands::feed::generation::warn_if_stale;
 use crate::commands::image::names::named_digest;
 use crate::commands::sbom::SbomFormat;
-use crate::commands::scan::render::action_cell;
-use crate::commands::scan::severity;
 use crate::commands::source;
-use crate::environment;
 use crate::exit::{Exit, Failure};
-use crate::not_checked::from_api;
 use crate::output::Spec;
-use crate::output::list::{Column, ListOutput, column, whole, wide, wraps};
+use crate::output::list::{Column, ListOutput, column, wide};
 use crate::output::table::{Cell, Tone};
 use crate::text;
 use clap::{Args, Subcommand};
@@ -26,11 +22,9 @@ use kedge_api::anchore::applications::{
     GetApplication, GetApplicationVersion, GetApplicationVersionSbom,
 };
 use kedge_api::kedge::applications::{
-    ComposeVersion, CompositionRequest, GetVersionComposition, GetVersionFindings,
-    GetVersionPackages, GetVersionSbom, GetVersionVerdict, VersionComposition, VersionFinding,
-    VersionFindings, VersionMember, VersionPackage, VersionSbomQuery, VersionVerdictQuery,
+    ComposeVersion, CompositionRequest, GetVersionComposition, GetVersionPackages, GetVersionSbom,
+    VersionComposition, VersionMember, VersionPackage, VersionSbomQuery,
 };
-use kedge_artifact::advisory::SeverityRank;
 use kedge_client::Client;
 use std::str::FromStr;
 
@@ -49,11 +43,11 @@ pub(crate) enum ApplicationCommand {
     /// List a version's images and sources
     Get(GetArgs),
     /// List a version's vulnerabilities, deduplicated
-    Vuln(VulnArgs),
+    Vuln(gates::VulnArgs),
     /// List a version's packages, deduplicated
     Packages(VersionArgs),
     /// Evaluate a version against a policy; the worst verdict of its artifacts applies
-    Check(CheckArgs),
+    Check(gates::CheckArgs),
     /// Export a version's SBOM and its matching VEX document as a ZIP file
     Export(export::ExportArgs),
     /// Export a merged SBOM for a version
@@ -131,34 +125,6 @@ pub(crate) struct VersionArgs {
 }
 
 #[derive(Debug, Args)]
-pub(crate) struct VulnArgs {
-    #[command(flatten)]
-    names: Names,
-    /// Show only this severity or higher
-    #[arg(long, value_name = "SEVERITY", value_parser = severity)]
-    severity: Option<SeverityRank>,
-    /// Exit with code 2 if a vulnerability has this severity or higher
-    #[arg(short = 'f', long, value_name = "SEVERITY", value_parser = severity)]
-    fail_on: Option<SeverityRank>,
-    #[command(flatten)]
-    output: ListOutput,
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct CheckArgs {
-    #[command(flatten)]
-    names: Names,
-    /// Policy ID (default: the active policy)
-    #[arg(long, value_name = "ID")]
-    policy: Option<String>,
-    /// Exit with code 2 if the version fails or was not checked completely
-    #[arg(long)]
-    gate: bool,
-    #[command(flatten)]
-    output: ListOutput,
-}
-
-#[derive(Debug, Args)]
 pub(crate) struct SbomArgs {
     #[command(flatten)]
     names: Names,
@@ -202,14 +168,14 @@ pub(crate) async fn run(session: &Session, command: ApplicationCommand) -> Resul
             let found = client.call(GetVersionComposition { application, version }).await?;
             show(session, &args.list.output, &found)?;
         }
-        ApplicationCommand::Vuln(args) => return vuln(session, &client, &args).await,
+        ApplicationCommand::Vuln(args) => return gates::vuln(session, &client, &args).await,
         ApplicationCommand::Packages(args) => {
             let Names { application, version } = args.names;
             let found = client.call(GetVersionPackages { application, version }).await?;
             let (out, rows) = (session.out, &found.packages);
             args.output.list_in(out, "VersionPackages", &found, rows, &packages())?;
         }
-        ApplicationCommand::Check(args) => return check(session, &client, &args).await,
+        ApplicationCommand::Check(args) => return gates::check(session, &client, &args).await,
         ApplicationCommand::Sbom(args) => sbom(session, &client, &args).await?,
         ApplicationCommand::Export(args) => export::export(session, &client, args).await?,
         ApplicationCommand::Vex(args) => export::vex(session, &client, args).await?,
@@ -218,13 +184,14 @@ pub(crate) async fn run(session: &Session, command: ApplicationCommand) -> Resul
     Ok(Exit::Ok)
 }
 
-/// Creates the application and the version if they do not exist.
+/// Creates the application and the version if they do not exist. Returns true if it created the
+/// version.
 async fn create_if_missing(
     session: &Session,
     client: &Client,
     Names { application, version }: &Names,
     description: &str,
-) -> Result<(), Failure> {
+) -> Result<bool, Failure> {
     let is_missing = |failure: &Failure| failure.exit == Exit::NotFound;
     let operation =
         GetApplication { application_id: application.clone(), query: Default::default() };
@@ -242,12 +209,13 @@ async fn create_if_missing(
         application_version_id: version.clone(),
     };
     let known = client.call(operation).await.map_err(Failure::from);
-    if known.is_err_and(|failure| is_missing(&failure)) {
+    let is_new = known.is_err_and(|failure| is_missing(&failure));
+    if is_new {
         let body = ApplicationVersionRequest { version_name: version.clone() };
         client.call(AddApplicationVersion { application_id: application.clone(), body }).await?;
         session.ui.note(&format!("created version {version}"));
     }
-    Ok(())
+    Ok(is_new)
 }
 
 async fn add(session: &Session, client: &Client, args: &AddArgs) -> Result<(), Failure> {
@@ -262,25 +230,50 @@ async fn add(session: &Session, client: &Client, args: &AddArgs) -> Result<(), F
     for name in &args.sources {
         body.sources.push(source::id(client, name).await?);
     }
+
     let names = Names { application, version };
-    create_if_missing(session, client, &names, &request.description.unwrap_or_default()).await?;
-    let Names { application, version } = names;
+    let is_new =
+        create_if_missing(session, client, &names, &request.description.unwrap_or_default())
+            .await?;
+    let composed = compose(client, names.clone(), body, &args.removed).await;
+
+    // An empty version would replace the previous one as the latest.
+    if is_new && composed.is_err() {
+        let Names { application: application_id, version: application_version_id } = names;
+        if client
+            .send(DeleteApplicationVersion { application_id, application_version_id })
+            .await
+            .is_ok()
+        {
+            session.ui.note("deleted the new version, because its artifacts could not be added");
+        }
+    }
+    show(session, &args.output, &composed?)
+}
+
+/// `removed` names the artifacts to remove.
+async fn compose(
+    client: &Client,
+    Names { application, version }: Names,
+    mut body: CompositionRequest,
+    removed: &[String],
+) -> Result<VersionComposition, Failure> {
     let operation =
         GetVersionComposition { application: application.clone(), version: version.clone() };
     let now = client.call(operation).await?;
-    for name in &args.removed {
+
+    for name in removed {
         let is_it =
             |row: &&VersionMember| [&row.name, &row.id, &row.association_id].contains(&name);
         let row = now.members.iter().find(is_it);
         let missing = || Failure::not_found(format!("{name} is not part of this version"));
         body.remove.push(row.ok_or_else(missing)?.association_id.clone());
     }
-    let composed = if body == CompositionRequest::default() {
-        now
-    } else {
-        version::compose(client, ComposeVersion { application, version, body }).await?
-    };
-    show(session, &args.output, &composed)
+
+    if body == CompositionRequest::default() {
+        return Ok(now);
+    }
+    version::compose(client, ComposeVersion { application, version, body }).await
 }
 
 fn show(session: &Session, output: &ListOutput, found: &VersionComposition) -> Result<(), Failure> {
@@ -328,117 +321,6 @@ fn packages() -> [Column<VersionPackage>; 8] {
         wide("SPDX", |row| row.license.as_str().into()),
         wide("CATEGORY", |row| row.license_category.as_str().into()),
     ]
-}
-
-fn rank(row: &VersionFinding) -> SeverityRank {
-    SeverityRank::parse(&row.severity).unwrap_or_default()
-}
-
-async fn vuln(session: &Session, client: &Client, args: &VulnArgs) -> Result<Exit, Failure> {
-    let stage = session.ui.stage("Fetching vulnerabilities");
-    let Names { application, version } = args.names.clone();
-    let mut found = client.call(GetVersionFindings { application, version }).await?;
-    drop(stage);
-    found.findings.retain(|row| args.severity.is_none_or(|least| rank(row) >= least));
-    let columns = [
-        column("VULNERABILITY", |row: &VersionFinding| row.vulnerability.as_str().into())
-            .for_people(|row| row.cve.as_ref().unwrap_or(&row.vulnerability).as_str().into()),
-        whole("SEVERITY", |row| Cell::severity(rank(row))),
-        wraps("NAME", |row| row.package.as_str().into()),
-        wraps("INSTALLED", |row| row.package_version.as_str().into()),
-        wraps("FIXED IN", |row| row.fixes.join(", ").into()),
-        whole("RISK", |row| match row.exploited {
-            true => Cell::toned("KEV", Tone::Bad),
-            false => "".into(),
-        }),
-        column("IN", |row| text::count(row.members.len(), "artifact").into()),
-        wide("TYPE", |row| row.package_type.as_str().into()),
-    ];
-    args.output.list_in(session.out, "VersionFindings", &found, &found.findings, &columns)?;
-    warn_about_gaps(session, &found);
-    warn_if_stale(session, found.stale_feed.as_ref());
-    if found.hidden_count > 0 {
-        let findings = text::count(found.hidden_count, "finding");
-        session.ui.note(&format!("not listed: {findings} accepted, not affected or suppressed"));
-    }
-
-    let Some(least) = args.fail_on else { return Ok(Exit::Ok) };
-    if found.findings.iter().any(|row| rank(row) >= least) {
-        session.ui.note(&format!("gate failed: a vulnerability is at or above {least}"));
-        return Ok(Exit::GateFailed);
-    }
-    if found.not_checked.is_empty() {
-        return Ok(Exit::Ok);
-    }
-    let what = "cannot evaluate the gate: part of the version was not checked";
-    Err(Failure::error(what).code("scan_incomplete"))
-}
-
-fn warn_about_gaps(session: &Session, found: &VersionFindings) {
-    for row in &found.not_checked {
-        let member = found.composition.members.get(row.member as usize);
-        let name = member.map_or("", |member| member.name.as_str());
-        if row.gaps.is_empty() {
-            let state = member.map_or("missing", |member| member.state.as_str());
-            session.ui.warn(&format!("NOT CHECKED: {name} is {}", state.replace('_', " ")));
-        }
-        for gap in from_api(row.gaps.clone()) {
-            session.ui.warn(&format!("NOT CHECKED: {name}: {gap}"));
-        }
-    }
-}
-
-async fn check(session: &Session, client: &Client, args: &CheckArgs) -> Result<Exit, Failure> {
-    let Names { application, version } = args.names.clone();
-    let query = VersionVerdictQuery { policy_id: args.policy.clone() };
-    let stage = session.ui.stage("Evaluating");
-    let evaluation = client.call(GetVersionVerdict { application, version, query }).await?;
-    drop(stage);
-
-    let members = evaluation.composition.members.iter().zip(&evaluation.verdicts);
-    let rows = members.map(|(member, it)| {
-        VerdictRow(member.clone(), it.action.clone(), it.verdict.as_deref() == Some("incomplete"))
-    });
-    let rows: Vec<VerdictRow> = rows.collect();
-    let columns = [
-        column("NAME", |row: &VerdictRow| row.0.name.as_str().into()),
-        column("ACTION", VerdictRow::action).for_people(|row| match row {
-            VerdictRow(_, Some(_), true) => Cell::toned("incomplete", Tone::Warn),
-            VerdictRow(..) => row.action(),
-        }),
-    ];
-    args.output.list_in(session.out, "VersionVerdict", &evaluation, &rows, &columns)?;
-    for (row, verdict) in evaluation.composition.members.iter().zip(&evaluation.verdicts) {
-        if let Some(name) = verdict.name.as_ref().filter(|name| **name != row.name) {
-            session.ui.note(&format!("{} has its worst verdict as {name}", row.name));
-        }
-        for gap in from_api(verdict.not_checked.clone()) {
-            session.ui.warn(&format!("NOT CHECKED: {}: {gap}", row.name));
-        }
-    }
-    warn_if_stale(session, evaluation.stale_feed.as_ref());
-
-    let action = evaluation
-        .verdict
-        .as_deref()
-        .or(evaluation.action.as_deref())
-        .unwrap_or("nothing to evaluate");
-    let word = if evaluation.passed { "pass" } else { "fail" };
-    let (application, version) =
-        (&evaluation.composition.application, &evaluation.composition.version);
-    session.ui.note(&format!("{application} {version}: {word} ({action})"));
-    let is_gate = environment::is_gate_enabled(args.gate)?;
-    Ok(if is_gate && !evaluation.passed { Exit::GateFailed } else { Exit::Ok })
-}
-
-/// A member, its action, and whether its verdict is incomplete.
-#[derive(serde::Serialize)]
-struct VerdictRow(VersionMember, Option<String>, #[serde(skip)] bool);
-
-impl VerdictRow {
-    fn action(&self) -> Cell {
-        self.1.as_deref().map_or_else(|| Cell::toned("not evaluated", Tone::Bad), action_cell)
-    }
 }
 
 async fn sbom(session: &Session, client: &Client, args: &SbomArgs) -> Result<(), Failure> {

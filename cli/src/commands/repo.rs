@@ -53,9 +53,9 @@ pub(crate) struct CatalogArgs {
 pub(crate) struct AddArgs {
     /// Repository, including the registry; with *, all matching repositories that have no watch yet
     repository: String,
-    /// Also analyze tags again when they move to a new image
-    #[arg(long, alias = "auto-subscribe")]
-    watch: bool,
+    /// Analyze tags again when they move to a new image (default for a new watch: true)
+    #[arg(long, alias = "auto-subscribe", value_name = "BOOL", num_args = 0..=1, default_missing_value = "true", require_equals = true)]
+    watch: Option<bool>,
     /// Skip the tags that already exist
     #[arg(long)]
     exclude_existing_tags: bool,
@@ -108,7 +108,7 @@ impl AddArgs {
     fn request(&self, repository: String) -> WatchRepository {
         let body = WatchRequest {
             repository,
-            follow_tags: self.watch.then_some(true),
+            follow_tags: self.watch,
             exclude_existing_tags: self.exclude_existing_tags.then_some(true),
             tags: self.selection(),
             platforms: (!self.platform.is_empty()).then(|| self.platform.clone()),

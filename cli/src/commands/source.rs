@@ -1,5 +1,6 @@
 //! `kedgectl source`: source repositories and other artifacts that a node knows only by their SBOM.
 
+mod branch;
 mod verdict;
 mod vulnerabilities;
 
@@ -21,7 +22,7 @@ use kedge_api::anchore::imports::SourceImportMetadata;
 use kedge_api::anchore::sources::{DeleteSource, GetSource, ListSources, Source, SourceManifest};
 use kedge_api::kedge::findings::ExplainSourceVulnerability;
 use kedge_api::kedge::fix_plan::{GetSourceFixPlan, SourceFixPlanQuery};
-use kedge_api::kedge::imports::ImportSource;
+use kedge_api::kedge::imports::{ImportSource, ImportSourceQuery};
 use kedge_client::{Client, Request};
 use std::path::{Path, PathBuf};
 
@@ -71,7 +72,7 @@ pub(crate) struct AddArgs {
     /// VEX document to upload with the source
     #[arg(long, value_name = "FILE")]
     vex: Option<PathBuf>,
-    /// Branch of the commit
+    /// Branch of the commit (default: that of the checkout or the CI job)
     #[arg(short = 'b', long, value_name = "NAME")]
     branch: Option<String>,
     /// Author of the commit
@@ -90,9 +91,9 @@ pub(crate) struct AddArgs {
     /// vulnerability, policy-evaluation, or all=DIR (repeatable)
     #[arg(short = 'g', long, value_name = "KEY[=FILE]", value_delimiter = ',')]
     get: Vec<Spec<Selection>>,
-    /// Has no effect, because an upload always replaces the SBOM
-    #[arg(short = 'f', long = "force", hide = true)]
-    _force: bool,
+    /// Replace the stored SBOM of this commit even if the new one lacks some of its packages
+    #[arg(short = 'f', long)]
+    force: bool,
     /// Has no effect, because the analysis is complete when the upload returns
     #[arg(short = 'w', long = "wait", hide = true)]
     _wait: bool,
@@ -122,6 +123,9 @@ pub(crate) struct UploadArgs {
     /// cover, until 'kedgectl vex delete NAME@VERSION'
     #[arg(long, value_name = "FILE")]
     vex: Option<PathBuf>,
+    /// Replace the stored SBOM of this version even if the new one lacks some of its packages
+    #[arg(long)]
+    force: bool,
     #[command(flatten)]
     output: ListOutput,
 }
@@ -278,10 +282,13 @@ pub(crate) async fn id_or_commit(client: &Client, text: &str) -> Result<String, 
 
 async fn add(session: &Session, client: &Client, args: AddArgs) -> Result<(), Failure> {
     let (host, repository_name, revision) = parts(&args.source)?;
+    let detect = || branch::detect(Path::new(args.from.trim_start_matches("dir:")), &revision);
+    let branch_name = args.branch.or_else(|| (!host.is_empty()).then(detect)?);
+
     let request = SourceImportMetadata {
         ci_workflow_name: args.workflow,
         ci_workflow_execution_time: args.workflow_timestamp,
-        branch_name: args.branch,
+        branch_name,
         change_author: args.author,
         host,
         repository_name,
@@ -289,7 +296,7 @@ async fn add(session: &Session, client: &Client, args: AddArgs) -> Result<(), Fa
         ..SourceImportMetadata::default()
     };
     let sbom = sbom_of(session, &args.from).await?;
-    let added = import(session, client, &request, sbom, args.vex.as_deref()).await?;
+    let added = import(session, client, &request, sbom, args.vex.as_deref(), args.force).await?;
     let source = Artifact::Source(added.source.uuid.clone());
     if let Some(names) = &args.application {
         version::associate(session, client, names, &source).await?;
@@ -334,7 +341,7 @@ pub(crate) async fn upload(session: &Session, args: UploadArgs) -> Result<Exit, 
         Some(file) => input::document(file)?,
         None => sbom_of(session, args.from.as_deref().unwrap_or_default()).await?,
     };
-    let added = import(session, &client, &request, sbom, args.vex.as_deref()).await?;
+    let added = import(session, &client, &request, sbom, args.vex.as_deref(), args.force).await?;
     if args.vex.is_some() {
         session.ui.note("the VEX document applies to the whole account; see 'kedgectl vex list'");
     }
@@ -348,13 +355,15 @@ async fn import(
     request: &SourceImportMetadata,
     sbom: Vec<u8>,
     vex: Option<&Path>,
+    force: bool,
 ) -> Result<SourceManifest, Failure> {
     let mut form = Parts::new()?;
     form.put("request", Some(serde_json::to_vec(request).map_err(Failure::error)?));
     form.put("sbom", Some(sbom));
     form.put("vex", vex.map(input::document).transpose()?);
     let (media_type, bytes) = form.finish();
-    let upload = Request::new(ImportSource {}).with_body(&media_type, bytes);
+    let query = ImportSourceQuery { force: force.then_some(true) };
+    let upload = Request::new(ImportSource { query }).with_body(&media_type, bytes);
     let source: SourceManifest = client.json(&client.fetch(upload).await?.bytes)?;
     super::waiver::warn_if_pending(session.ui, source.kedge_pending_approval.as_deref());
     Ok(source)

@@ -15,9 +15,8 @@ use clap::{ArgAction, Args, Subcommand};
 use kedge_api::anchore::images::VerdictAction;
 use kedge_api::anchore::search::LookedAt;
 use kedge_api::kedge::search::{
-    AffectedPackage, PaginatedVulnerableImageList, QueryByVulnerabilityQuery,
-    QueryImagesByVulnerability, SearchVulnerabilities, SearchVulnerabilitiesQuery,
-    VulnerabilityRecord, VulnerableImage, VulnerablePackage,
+    AffectedPackage, QueryByVulnerabilityQuery, QueryImagesByVulnerability, SearchVulnerabilities,
+    SearchVulnerabilitiesQuery, VulnerabilityRecord, VulnerableImage, VulnerablePackage,
 };
 use kedge_api::kedge::teams::LIMITED_TO_TEAMS;
 use kedge_artifact::advisory::SeverityRank;
@@ -88,8 +87,8 @@ pub(crate) struct ImagesArgs {
     /// vulnerability
     #[arg(long, aliases = ["exploited", "known-exploited"])]
     kev: bool,
-    /// Include findings that the vendor will not fix
-    #[arg(long)]
+    /// Has no effect, because findings that the vendor will not fix are always included
+    #[arg(long, hide = true)]
     all: bool,
     /// Filter by the latest verdict of the active policy
     #[arg(long, value_name = "ACTION", value_parser = verdict_parser())]
@@ -105,7 +104,7 @@ impl ImagesArgs {
     fn choice(&self) -> QueryByVulnerabilityQuery {
         QueryByVulnerabilityQuery {
             known_exploited: self.kev.then_some(true),
-            vendor_only: Some(!self.all),
+            vendor_only: Some(false),
             verdict: self.verdict,
             running: self.running.then_some(true),
             ..Default::default()
@@ -236,8 +235,14 @@ pub(crate) async fn images(
     let mut warnings = BTreeSet::new();
     while page.is_some() {
         let vulnerability_id = id.map(str::to_owned);
-        let query = QueryByVulnerabilityQuery { vulnerability_id, page, ..choice.clone() };
-        let found = images_page(session, &client, query).await.map_err(|it| for_teams(it, id))?;
+        let query = QueryByVulnerabilityQuery {
+            vulnerability_id,
+            page,
+            include_suppressed: Some(true),
+            ..choice.clone()
+        };
+        let found = client.call(QueryImagesByVulnerability { query }).await;
+        let found = found.map_err(|error| for_teams(error.into(), id))?;
         rows.extend(found.images);
         warnings.extend(found.warnings);
         page = next_page(&found.next_page)?;
@@ -346,27 +351,6 @@ fn for_teams(failure: Failure, id: Option<&str>) -> Failure {
         |id| format!("--vulnerability {}", text::shell(id)),
     );
     failure.hint(format!("search your teams with 'kedgectl finding list {filter} --group asset'"))
-}
-
-/// Requests a page that includes suppressed findings, if the node supports that.
-async fn images_page(
-    session: &Session,
-    client: &Client,
-    query: QueryByVulnerabilityQuery,
-) -> Result<PaginatedVulnerableImageList, Failure> {
-    const PARAMETER: &str = "include_suppressed";
-    let extended = QueryByVulnerabilityQuery { include_suppressed: Some(true), ..query.clone() };
-    match client.call(QueryImagesByVulnerability { query: extended }).await.map_err(Failure::from) {
-        Err(failure) if failure.message.contains(PARAMETER) => {
-            let page = client.call(QueryImagesByVulnerability { query }).await?;
-            session.ui.warn(
-                "this node omits images with an exception or a VEX statement; upgrade the \
-                     node to list them",
-            );
-            Ok(page)
-        }
-        page => page,
-    }
 }
 
 /// Returns true if the node confirms that no feed has a record of the ID.

@@ -293,6 +293,7 @@ fn a_submodule_that_is_not_checked_out_is_a_gap() {
     project(&home, "repo/library", &["parse@1.0.0"]);
     commit_in(&home, "repo/library");
     put(&home.path("repo"), ".gitmodules", "[submodule \"library\"]\npath = library\n");
+    project(&home, "repo", &["clean@1.0.0"]);
     commit(&home);
 
     home.ok(&["sbom", "generate", "git:repo", "-o", "cyclonedx-json=repo.cdx.json"]);
@@ -425,4 +426,58 @@ fn an_sbom_names_its_commit_only_while_the_dependencies_are_unchanged() {
 
     project(&home, "repo/web", &["parse@1.0.1"]);
     assert_eq!(version(), format!("{head}-dirty"));
+}
+
+#[test]
+fn a_second_workspace_member_with_the_same_package_adds_a_finding() {
+    let home = home(&RECORDS);
+    let write = |api_needs: serde_json::Value| {
+        let root = json!({"name": "shop", "workspaces": ["api", "batch"]});
+        let api = json!({"name": "api", "dependencies": api_needs});
+        let batch = json!({"name": "batch", "dependencies": {"parse": "^1"}});
+        let lock = json!({"lockfileVersion": 3, "packages": {"": root, "api": api, "batch": batch,
+            "node_modules/api": {"resolved": "api", "link": true},
+            "node_modules/batch": {"resolved": "batch", "link": true},
+            "node_modules/parse": {"version": "1.0.0"}}});
+
+        for (path, document) in [
+            ("package.json", root),
+            ("api/package.json", api),
+            ("batch/package.json", batch),
+            ("package-lock.json", lock),
+        ] {
+            put(&home.path("repo"), path, document.to_string());
+        }
+    };
+    write(json!({}));
+    commit(&home);
+    assert_eq!(gate(&home, "dir:repo", &["--baseline", "HEAD"]).code, 0);
+
+    write(json!({"parse": "^1"}));
+    let run = gate(&home, "dir:repo", &["--baseline", "HEAD"]);
+    assert_eq!(run.code, 2, "{run:?}");
+}
+
+#[test]
+fn a_development_package_that_starts_to_ship_is_new_also_with_dev() {
+    let home = home(&RECORDS);
+    let write = |is_development: bool| {
+        let packages = json!({"node_modules/parse": {"version": "1.0.0", "dev": is_development}});
+        put(
+            &home.path("repo"),
+            "package-lock.json",
+            json!({"lockfileVersion": 3, "packages": packages}).to_string(),
+        );
+    };
+    write(true);
+    commit(&home);
+    home.ok(&["scan", "dir:repo", "--dev", "-o", "json=report.json"]);
+
+    for (is_development, code) in [(true, 0), (false, 2)] {
+        write(is_development);
+        for baseline in ["HEAD", "report.json"] {
+            let run = gate(&home, "dir:repo", &["--dev", "--baseline", baseline]);
+            assert_eq!(run.code, code, "{baseline}: {run:?}");
+        }
+    }
 }

@@ -99,6 +99,7 @@ fn a_git_lfs_pointer_in_place_of_an_archive_is_a_gap() {
         format!("version https://git-lfs.github.com/spec/v1\noid sha256:{oid}\nsize 12345\n");
     let gate = || home.run(&["scan", "dir:repo", "--fail-on", "critical", "--secrets"]);
 
+    put(&home.path("repo"), "requirements.txt", "idna==3.7");
     put(&home.path("repo"), "logo.png", &pointer);
     assert_eq!(gate().code, 0);
 

@@ -15,6 +15,7 @@ mod fix;
 mod fix_plan;
 mod fixtures;
 mod foreign;
+mod gates;
 mod help;
 mod image_vuln;
 mod install;

@@ -221,11 +221,12 @@ fn vulnerabilities_by_tag_with_gate_and_gaps() {
         "package_path": "None", "purl": "pkg:deb/debian/libssl3@3.0.9-1", "will_not_fix": false,
         "nvd_data": [], "vendor_data": [], "detected_at": "2026-01-01T00:00:00Z", "is_kev": true,
         "epss": [{"epss": 0.5, "percentile": 0.9}], "inherited_from_base": false});
-    let answer =
-        json!({"image_digest": DIGEST, "vulnerability_type": "all", "vulnerabilities": [row]});
-    let gaps = json!({"image_digest": DIGEST, "generation": "g", "engine": "1", "findings": [],
-        "suppressed": [], "coverage": [], "problems": [{"code": "advisory_data_missing",
-        "severity": "error", "place": "npm", "message": "no advisory data for npm"}]});
+    let gap = json!({"code": "advisory_data_missing", "message": "no advisory data for npm",
+        "count": 1, "places": ["npm"]});
+    let answer = json!({"image_digest": DIGEST, "vulnerability_type": "all",
+        "vulnerabilities": [row], "kedge_not_checked": [gap]});
+    let of_tag = json!({"images": [{"digest": DIGEST, "platform": "linux/amd64", "is_analyzed": true}],
+        "not_checked": []});
     let stub = Stub::new(vec![
         (
             "GET /v2/images?full_tag=q.io%2Fapp%3A1",
@@ -234,7 +235,7 @@ fn vulnerabilities_by_tag_with_gate_and_gaps() {
         ),
         ("GET /v2/images?", 200, json!({"items": []}).to_string()),
         ("GET /v2/images/", 200, answer.to_string()),
-        ("GET /kedge/v1/images/", 200, gaps.to_string()),
+        ("GET /kedge/v1/images/", 200, of_tag.to_string()),
     ]);
     let home = home(&stub);
     let run = home.run(&["image", "vuln", "q.io/app:1", "--fail-on", "high"]);
@@ -248,34 +249,6 @@ fn vulnerabilities_by_tag_with_gate_and_gaps() {
     let missing = home.run(&["image", "vuln", "q.io/other:1"]);
     assert_eq!(missing.code, 3, "{missing:?}");
     assert!(missing.stderr.contains("kedgectl image add q.io/other:1"), "{missing:?}");
-}
-
-/// The first release reports only that binaries were not matched, with or without NVD data.
-#[test]
-fn a_gate_does_not_pass_when_a_first_release_has_no_nvd_data() {
-    let answer =
-        json!({"image_digest": DIGEST, "vulnerability_type": "all", "vulnerabilities": []});
-    let findings = |coverage: serde_json::Value| {
-        json!({"image_digest": DIGEST, "generation": "g", "engine": "1", "findings": [],
-            "suppressed": [], "coverage": coverage, "problems": [{"code": "binaries_not_matched",
-            "severity": "degraded", "place": "", "message": "3 programs that no feed in use names"}]})
-    };
-    let gate = |coverage: serde_json::Value, more: &[&str]| {
-        let stub = Stub::new(vec![
-            ("GET /v2/images/", 200, answer.to_string()),
-            ("GET /kedge/v1/images/", 200, findings(coverage).to_string()),
-        ]);
-        let home = home(&stub);
-        home.run(&[&["image", "vuln", DIGEST, "--fail-on", "low"], more].concat())
-    };
-    let without = json!([{"scope": "", "package_count": 3}, {"scope": "cpe", "package_count": 1}]);
-    let run = gate(without.clone(), &[]);
-    assert_eq!(run.code, 1, "{run:?}");
-    assert!(run.stderr.contains("(nvd_data_missing)"), "{run:?}");
-    assert_eq!(gate(without, &["--allow-incomplete=nvd_data_missing"]).code, 0);
-    let with = json!([{"scope": "", "package_count": 3},
-        {"scope": "cpe", "package_count": 1, "fetched": "2026-11-22T00:00:00Z"}]);
-    assert_eq!(gate(with, &[]).code, 0);
 }
 
 #[test]
@@ -534,22 +507,6 @@ fn outdated_analyses_stale_feeds_and_accepted_findings_are_reported() {
     for text in ["is outdated", "stale vulnerability data: npm (feed osv)", "2 accepted findings"] {
         assert!(run.stderr.contains(text), "{text}: {run:?}");
     }
-}
-
-#[test]
-fn a_node_that_cannot_list_accepted_findings_is_still_searched() {
-    let unknown = refusal(400, "unknown field `include_suppressed`", "MALFORMED_REQUEST");
-    let empty = json!({"page": "1", "next_page": "", "returned_count": 0, "images": []});
-    let stub = Stub::new(vec![
-        (
-            "GET /kedge/v1/query/images/by-vulnerability?include_suppressed=true&page=1&vendor_only=true&vulnerability_id=CVE-1",
-            400,
-            unknown,
-        ),
-        ("GET /kedge/v1/query/images/by-vulnerability", 200, empty.to_string()),
-    ]);
-    let run = home(&stub).ok(&["vuln", "images", "CVE-1"]);
-    assert!(run.stderr.contains("omits images with an exception"), "{run:?}");
 }
 
 #[test]

@@ -43,7 +43,7 @@ fn lists_of_packages_that_cannot_be_read() {
         ("half", "package-lock.json", &lock[..lock.len() / 2], "npm_lock_malformed"),
         ("conflict", "package-lock.json", &conflict, "npm_lock_malformed"),
         ("yaml", "pnpm-lock.yaml", "lockfileVersion: '9.0'\n<<<<<<< HEAD\n", "pnpm_lock_malformed"),
-        ("pins", "requirements.txt", "django\nidna>=3\nflask==2.0.0\n", "version_not_exact"),
+        ("pins", "requirements.txt", "django\nidna>=3\nclick==8.0.0\n", "version_not_exact"),
         (
             "root",
             "lib/dpkg/status",

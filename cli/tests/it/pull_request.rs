@@ -115,6 +115,7 @@ fn a_sparse_checkout_fixes_nothing_that_it_leaves_out() {
 fn ignored_files_are_left_out_only_of_a_comparison() {
     let home = home(&RECORDS);
     put(&home.path("repo"), ".gitignore", "out/\n");
+    project(&home, "repo", &["clean@1.0.0"]);
     commit(&home);
     project(&home, "repo/out", &["zip@1.0.0"]);
 

@@ -55,7 +55,10 @@ fn answer(stream: TcpStream, answers: &[(&str, u16, Vec<u8>)], seen: &Mutex<Vec<
     let (mut headers, mut length) = (String::new(), 0);
     loop {
         let mut header = String::new();
-        reader.read_line(&mut header).unwrap();
+        // The first line of a TLS handshake can be valid text.
+        if reader.read_line(&mut header).is_err() {
+            return;
+        }
         if header.trim().is_empty() {
             break;
         }

@@ -439,3 +439,16 @@ pub(crate) const PREVIEW_REPOSITORIES_MAX: usize = 1_000;
 
 /// Maximum size of a served client, which is read into memory. A debug build has 400 MB.
 pub(crate) const CLIENT_BYTES_MAX: u64 = 1 << 30;
+
+/// How soon after an upgrade is finalized the default policies get their new rules.
+pub const DEFAULT_POLICY_INTERVAL: Duration = Duration::from_secs(5);
+
+/// How long a node without a quorum answers admission reviews. It outlasts an election and the restart of
+/// a node, and limits how long a policy change can be missed.
+pub const UNCONFIRMED_ADMISSION_MAX: Duration = Duration::from_secs(60);
+
+/// How long a review waits for a quorum to confirm that the node's state is current.
+pub const ADMISSION_CONFIRM_WAIT: Duration = Duration::from_secs(1);
+
+/// How often a node records that it has a quorum.
+pub const QUORUM_WATCH_INTERVAL: Duration = Duration::from_secs(2);

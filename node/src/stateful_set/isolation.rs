@@ -8,7 +8,7 @@ use anyhow::Result;
 use kedge_actors::runtime::fault::Fault;
 use kedge_actors::runtime::periodic::{RunsOn, Schedule, Task, Work};
 use kedge_app::Context;
-use kedge_app::system::probes;
+use kedge_app::system::probes::{self, Majority};
 use kedge_cluster::Handle;
 use serde::Deserialize;
 use serde_json::json;
@@ -87,7 +87,7 @@ impl Detector {
             return self.read(history).await;
         }
         history.failed_read_count = 0;
-        probes::set_isolated(&self.app, false);
+        probes::set_majority(&self.app, Majority::Unknown);
 
         let nodes = self.handle.cluster_status().nodes;
         let has_stalled_node = nodes.iter().any(|node| node.applied_index < earlier_index);
@@ -105,11 +105,15 @@ impl Detector {
         if let Ok(ConfigMap { data }) = &result {
             history.failed_read_count = 0;
             let cluster = self.handle.identity().cluster.to_string();
-            probes::set_isolated(&self.app, data.is_ahead_of(&cluster, history.applied_index));
+            let is_ahead = data.is_ahead_of(&cluster, history.applied_index);
+            probes::set_majority(
+                &self.app,
+                if is_ahead { Majority::Continues } else { Majority::Stalled },
+            );
         } else {
             history.failed_read_count += 1;
             if history.failed_read_count >= FAILED_READS_MAX {
-                probes::set_isolated(&self.app, true);
+                probes::set_majority(&self.app, Majority::Continues);
             }
         }
         result.map(drop)

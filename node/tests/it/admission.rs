@@ -1,6 +1,7 @@
 //! Admission requests from a Kubernetes API server.
 
 mod changes;
+mod quorum;
 mod responses;
 
 use crate::stream::Stream;

@@ -115,8 +115,8 @@ async fn an_uploaded_rule_for_exploited_vulnerabilities_covers_unrated_ones() {
     };
     let packs = node.admin.get("/kedge/v1/policies/packs").await.json();
     let preselected = packs["packs"][0]["id"].as_str().unwrap();
-    let rated_only = [("severity", "unknown")];
-    for (id, more, action) in [("any", &[][..], "stop"), ("rated", &rated_only[..], "go")] {
+    let unfixed_only = [("fix_available", "false")];
+    for (id, more, action) in [("any", &[][..], "stop"), ("unfixed", &unfixed_only[..], "go")] {
         let document = policy(id, more).to_string();
         let fields = [("action", "add"), ("ready", preselected), ("document", document.as_str())];
         node.admin.submit("/console/policies", &fields).await;

@@ -6,7 +6,7 @@ use kedge_model::tokens::AccountName;
 use kedge_state::first_seen;
 use kedge_storage::blobs::BlobDigest;
 use kedge_storage::kv::View;
-use kedge_testkit::image::{Image, debian, debian_layers};
+use kedge_testkit::image::{DEBIAN_12, Image, ImageBuilder, debian, debian_layers, dpkg_status};
 use kedge_testkit::node::TestNode;
 use kedge_testkit::registry::FakeRegistry;
 use reqwest::StatusCode;
@@ -113,6 +113,42 @@ async fn every_gate_mentions_old_feed_data() {
         assert_eq!(listed["kedge_stale_feed"].is_object(), is_stale, "{listed}");
         it.node.config().clock_offset.add_ms(4 * DAY_MS);
     }
+}
+
+#[tokio::test]
+async fn expired_feed_data_stops_new_images_but_not_admitted_ones() {
+    let it = Fixture::start().await;
+    let harmless = |step| {
+        let status = dpkg_status(&[("base-files", "12.4", "")]);
+        let files =
+            [("etc/os-release", DEBIAN_12.as_bytes()), ("var/lib/dpkg/status", status.as_bytes())];
+        ImageBuilder::new().layer(&files).step(step).build()
+    };
+    let (running, running_check) = it.add("shop/running", &harmless("EXPOSE 80")).await;
+    let (new, new_check) = it.add("shop/new", &harmless("EXPOSE 81")).await;
+    let path = webhook(&it.node, json!([{"name": "all"}]), "block").await;
+
+    assert_eq!(answer(&it.node, &path, &pod(&running)).await["allowed"], true);
+    let history = format!("{running_check}&history=true");
+    it.node.admin.until(&history, |check| check.to_string().contains("kedge_admitted_at")).await;
+    it.node.config().clock_offset.add_ms(8 * DAY_MS);
+
+    let denial = answer(&it.node, &path, &pod(&new)).await;
+    assert_eq!(denial["allowed"], false, "{denial}");
+    assert!(denial.to_string().contains("expired at"), "{denial}");
+    assert_eq!(it.json(&new_check).await["evaluations"][0]["status"], "fail");
+
+    assert_eq!(answer(&it.node, &path, &pod(&running)).await["allowed"], true);
+    assert_eq!(it.json(&running_check).await["evaluations"][0]["status"], "pass");
+
+    // A pipeline's gate has the gap for every image.
+    let listing = format!("/v2/images/{}/vuln/all", harmless("EXPOSE 80").manifest.digest);
+    for path in [format!("{running_check}&kedge_allow_incomplete=true"), listing] {
+        assert!(it.text(&path).await.contains("advisory_data_outdated"), "{path}");
+    }
+
+    it.node.sync_feeds().await;
+    assert_eq!(answer(&it.node, &path, &pod(&new)).await["allowed"], true);
 }
 
 #[tokio::test]

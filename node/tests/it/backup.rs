@@ -210,6 +210,7 @@ async fn a_drill_serves_the_data_and_runs_only_local_tasks() {
         "scrub_blobs",
         "pack_blobs",
         "requeue_jobs",
+        "watch_quorum",
         "publish_status",
         "run_reports",
         "record_changes",

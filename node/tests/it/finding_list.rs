@@ -181,11 +181,16 @@ async fn package_search_covers_the_sources_and_sboms_of_the_account() {
 #[tokio::test]
 async fn a_later_upload_of_an_old_version_does_not_hide_the_highest_version() {
     let fixture = Fixture::start().await;
-    let sbom = Upload { host: "", name: "firmware", version: "1.10", packages: &[FLASK] };
+    fixture.supersede_builds().await;
+
+    let sbom = Upload { host: "", name: "firmware", version: "1.0.10", packages: &[FLASK] };
     let highest = upload(&fixture.node.admin, &sbom).await;
-    upload(&fixture.node.admin, &Upload { version: "1.8", ..sbom }).await;
-    let last = upload(&fixture.node.admin, &Upload { version: "1.9", ..sbom }).await;
-    assert_eq!(assets(&fixture.list("group=asset&sort=name").await), [highest, last]);
+    upload(&fixture.node.admin, &Upload { version: "1.0.8", ..sbom }).await;
+    let last = upload(&fixture.node.admin, &Upload { version: "1.0.9", ..sbom }).await;
+
+    let current = [highest, last];
+    let path = "/kedge/v1/findings?group=asset&sort=name";
+    fixture.settle(path, |page| assets(page) == current).await;
 }
 
 #[tokio::test]

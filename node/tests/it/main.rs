@@ -28,6 +28,7 @@ mod github;
 mod harbor;
 mod images;
 mod imports;
+mod installations;
 mod isolation;
 mod kernel_headers;
 mod ldap;

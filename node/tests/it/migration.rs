@@ -101,7 +101,9 @@ async fn a_stop_rule_without_the_advisories_of_an_ecosystem_fails() {
     let verdict = node.admin.get(&path).await.ok()["evaluations"][0].take();
     assert_eq!(verdict["status"], "fail");
     assert!(
-        verdict["evaluation_problems"].to_string().contains("its evidence (no advisory data"),
+        verdict["evaluation_problems"]
+            .to_string()
+            .contains("until a feed has data (no advisory data"),
         "{verdict}"
     );
 

@@ -49,9 +49,8 @@ async fn another_policy_gives_another_verdict() {
     assert!(refused.text.contains("cannot delete an active policy"), "{}", refused.text);
 }
 
-/// The verdict is `go`, as in the contract, and a gap reports that nothing was evaluated.
 #[tokio::test]
-async fn a_policy_that_maps_nothing_is_reported() {
+async fn a_policy_that_maps_nothing_does_not_pass() {
     let node = TestNode::start().await;
     let registry = FakeRegistry::open().await;
     node.admin.post("/v2/registries", &json!({"registry": registry.host()})).await;
@@ -65,7 +64,7 @@ async fn a_policy_that_maps_nothing_is_reported() {
     let path = format!("/v2/images/{digest}/check?tag={reference}&policy_id=elsewhere");
     let check = node.admin.get(&path).await.json();
     let verdict = &check["evaluations"][0];
-    assert_eq!((&verdict["final_action"], &verdict["status"]), (&json!("go"), &json!("pass")));
+    assert_eq!((&verdict["final_action"], &verdict["status"]), (&json!("stop"), &json!("fail")));
     let gaps = verdict["kedge_not_checked"].to_string();
     assert!(gaps.contains("policy_mapping_missing"), "{verdict}");
 }

@@ -100,8 +100,15 @@ async fn a_node_works_after_every_actor_has_panicked() {
     for task in tasks {
         let subject = match task[1] {
             "check_registries" | "renew_logins" | "check_signatures" | "check_watches" => continue,
-            "reconcile_verdicts" | "supersede_builds" | "settle_alerts" | "archive_images"
-            | "announce_alerts" | "record_days" | "run_reports" | "update_triage"
+            "reconcile_verdicts"
+            | "supersede_builds"
+            | "settle_alerts"
+            | "archive_images"
+            | "announce_alerts"
+            | "record_days"
+            | "run_reports"
+            | "update_triage"
+            | "renew_default_policies"
             | "analyze_running" => "admin",
             _ => "",
         };

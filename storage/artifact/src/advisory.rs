@@ -160,6 +160,13 @@ impl SeverityRank {
     pub const ALL: [Self; 6] =
         [Self::Unknown, Self::Negligible, Self::Low, Self::Medium, Self::High, Self::Critical];
 
+    /// Returns the severity that gates, filters and lists compare. A missing rating must not hide a
+    /// known attack.
+    #[must_use]
+    pub const fn ranked(self, is_attacked: bool) -> Self {
+        if is_attacked && matches!(self, Self::Unknown) { Self::Critical } else { self }
+    }
+
     /// Returns the lowercase name.
     #[must_use]
     pub const fn as_str(self) -> &'static str {

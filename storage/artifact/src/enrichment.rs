@@ -35,6 +35,6 @@ impl Matches {
     #[must_use]
     pub fn gaps(&self, sbom: &Sbom) -> Vec<Problem> {
         let found = self.problems.iter().chain(&sbom.problems).cloned();
-        found.chain(self.exploited_unknown()).collect()
+        found.chain(self.exploited_unknown()).chain(sbom.nothing_to_check()).collect()
     }
 }

@@ -104,6 +104,12 @@ impl PackageFinding {
         ids.any(|known| known.eq_ignore_ascii_case(id))
     }
 
+    /// See [`SeverityRank::ranked`].
+    #[must_use]
+    pub fn ranked_severity(&self) -> SeverityRank {
+        self.severity.ranked(self.kev.is_some() || self.is_malware())
+    }
+
     /// Returns true if the package is known malware.
     #[must_use]
     pub fn is_malware(&self) -> bool {

@@ -4,6 +4,7 @@
 //! The severity of a [`Problem`] decides: `degraded` and `error` are gaps, and `info` is not.
 
 use crate::problem::{Problem, ProblemSeverity};
+use crate::sbom::Sbom;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -14,6 +15,9 @@ pub const MAJOR_GAP_CODES: [&str; 4] = [
     "package_database_missing",
     "package_database_not_read",
 ];
+
+/// The code of the gap for a gate that has no package or no asset to check.
+pub const NOTHING_TO_CHECK: &str = "nothing_to_check";
 
 /// Locations listed per kind of gap. The rest are only counted.
 const PLACES_MAX: usize = 10;
@@ -77,6 +81,20 @@ impl Problem {
             Ok(at) => LEGACY_GAP_OVERRIDES[at].1,
             Err(_) => self.severity != ProblemSeverity::Info,
         }
+    }
+}
+
+impl Sbom {
+    /// Returns a gap if nothing was found, and no other gap explains that. A project without
+    /// dependencies was checked.
+    #[must_use]
+    pub fn nothing_to_check(&self) -> Option<Problem> {
+        let is_empty = self.packages.is_empty() && self.projects.is_empty();
+        let what =
+            "no packages were found; check that this is the intended target, or accept the gap";
+
+        (is_empty && !self.problems.iter().any(Problem::is_gap))
+            .then(|| Problem::error(NOTHING_TO_CHECK, "", what))
     }
 }
 

@@ -20,7 +20,7 @@ pub const TEAM_PIN_LEVEL: u32 = 24;
 pub struct Settings {
     /// Whether newer builds supersede older ones.
     pub is_enabled: bool,
-    /// Patterns of the repositories that keep a line for each minor version.
+    /// Patterns of the repositories in which the newest build of a minor version never becomes inactive.
     pub minor_lines: Vec<String>,
     pub retires_inactive: bool,
 }

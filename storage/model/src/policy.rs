@@ -1,5 +1,7 @@
 //! Policy rows. The document is a blob.
 
+use crate::command::entities::Rules;
+use crate::command::{Needs, PolicySeed};
 use crate::tokens::AccountName;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::time::Timestamp;
@@ -70,5 +72,36 @@ impl PolicySource {
             Self::Default => "default",
             Self::Local => "local",
         }
+    }
+}
+
+/// The first cluster version whose default policy stops known exploited vulnerabilities.
+pub const DEFAULT_RULES_LEVEL: u32 = 28;
+
+/// The commands of this module. Users change policies with [`crate::command::Command::PutPolicy`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Change {
+    /// Gives an unedited default policy the rules of a newer release. Skipped if the policy no longer
+    /// has the document `previous`.
+    RenewDefault { account: AccountName, previous: Digest, policy: PolicySeed },
+}
+
+/// The result of a [`Change`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Answer {
+    Done,
+}
+
+impl Rules for Change {
+    fn needs(&self) -> Needs<'_> {
+        Needs::Node
+    }
+
+    fn level(&self) -> u32 {
+        DEFAULT_RULES_LEVEL
+    }
+
+    fn allowed_when_disk_full(&self) -> bool {
+        false
     }
 }

@@ -146,9 +146,24 @@ pub struct Outcome {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Change {
     Put(Box<SourceImport>),
-    Delete { account: AccountName, id: String },
-    RecordVerdict { account: AccountName, id: String, verdict: Box<RecordedVerdict> },
+    Delete {
+        account: AccountName,
+        id: String,
+    },
+    RecordVerdict {
+        account: AccountName,
+        id: String,
+        verdict: Box<RecordedVerdict>,
+    },
+    /// Like `Put`, but skipped if another upload has stored an SBOM since `checked` was read.
+    Replace {
+        upload: Box<SourceImport>,
+        checked: Option<Digest>,
+    },
 }
+
+/// The first cluster version that supports [`Change::Replace`].
+pub const REPLACEMENT_LEVEL: u32 = 28;
 
 /// The result of a [`Change`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -160,7 +175,9 @@ pub enum Answer {
 impl Rules for Change {
     fn needs(&self) -> Needs<'_> {
         match self {
-            Self::Put(import) => Needs::Account(&import.account, Permission::ImportSource),
+            Self::Put(import) | Self::Replace { upload: import, .. } => {
+                Needs::Account(&import.account, Permission::ImportSource)
+            }
             Self::Delete { account, .. } => Needs::Account(account, Permission::DeleteSource),
             Self::RecordVerdict { .. } => Needs::Node,
         }
@@ -171,6 +188,7 @@ impl Rules for Change {
             Self::Put(import) if import.result.family.is_some() => crate::image::family::LEVEL,
             Self::Put(_) | Self::Delete { .. } => LEVEL,
             Self::RecordVerdict { .. } => VERDICT_LEVEL,
+            Self::Replace { .. } => REPLACEMENT_LEVEL,
         }
     }
 

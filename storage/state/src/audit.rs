@@ -311,7 +311,9 @@ fn subject_of(change: &Entity) -> String {
             format!("{}: {}", endpoint.target.kind().as_str(), endpoint.description)
         }
         Entity::Import(import::Change::Image(import)) => import.add.digest.to_string(),
-        Entity::Source(source::Change::Put(import)) => import.name.to_string(),
+        Entity::Source(
+            source::Change::Put(import) | source::Change::Replace { upload: import, .. },
+        ) => import.name.to_string(),
         Entity::Application(
             application::Change::Create { name, .. }
             | application::Change::CreateVersion { name, .. },
@@ -331,7 +333,7 @@ fn subject_of(change: &Entity) -> String {
         Entity::Verdict(_) | Entity::Ledger(_) | Entity::Ticket(_) => String::new(),
         Entity::History(history::Change::Import(history)) => of_history(history),
         Entity::Exposure(exposure::Change::SetSettings { settings, .. }) => of_exposure(settings),
-        Entity::Usage(_) | Entity::Exposure(_) => String::new(),
+        Entity::Usage(_) | Entity::Exposure(_) | Entity::Policy(_) => String::new(),
         Entity::Approval(_) | Entity::Build(_) | Entity::Waiver(_) => String::new(),
         Entity::Decision(_) | Entity::Triage(_) | Entity::FirstSeen(_) => String::new(),
         Entity::Report(_) | Entity::Team(_) | Entity::TeamRole(_) => String::new(),

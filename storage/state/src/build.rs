@@ -104,12 +104,6 @@ pub fn is_supported(view: &dyn View, version: &Version) -> Read<bool> {
     Ok(support(view, version)?.is_none_or(|support| support.is_supported))
 }
 
-/// Returns true if a user has marked the version as supported. Every new version is supported by default,
-/// even in a pipeline that creates one for each build.
-pub fn has_confirmed_support(view: &dyn View, version: &Version) -> Read<bool> {
-    Ok(support(view, version)?.is_some_and(|support| support.is_supported))
-}
-
 fn support(view: &dyn View, version: &Version) -> Read<Option<Support>> {
     row::get(view, ends_of_support(&version.account, &version.application).text(&version.id))
 }

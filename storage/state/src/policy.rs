@@ -9,13 +9,26 @@ use kedge_model::limits::{
     POLICIES_MAX, POLICY_ID_BYTES_MAX, POLICY_TEXT_BYTES_MAX, POLICY_VERSIONS_MAX,
 };
 use kedge_model::message::{self, Message};
-use kedge_model::policy::{Policy, PolicySource, PolicyVersion, VERSIONS_LEVEL};
+use kedge_model::policy::{Answer, Change, Policy, PolicySource, PolicyVersion, VERSIONS_LEVEL};
 use kedge_model::rejection::RejectionCode;
 use kedge_model::tokens::{AccountName, Caller};
 use kedge_storage::keyspaces::{Key, Keyspace};
 use kedge_storage::kv::View;
 
 type Read<T> = std::result::Result<T, StateError>;
+
+/// The rows of policies are older than the entity table, so `row` lists them.
+pub(crate) const KINDS: &[row::Kind] = &[];
+
+pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> {
+    let Change::RenewDefault { account, previous, policy } = change;
+
+    if get(&work.txn, account, &policy.id)?.is_some_and(|known| known.document == *previous) {
+        let account = account.clone();
+        put(work, &PutPolicy { account, policy: policy.clone(), create: false, active: None })?;
+    }
+    Ok(Answer::Done)
+}
 
 pub(crate) fn put(work: &mut Work<'_, '_>, command: &PutPolicy) -> Result<Response> {
     let account = &command.account;

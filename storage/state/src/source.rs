@@ -79,6 +79,15 @@ pub fn get(
 pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> {
     match change {
         Change::Put(import) => put(work, import),
+        Change::Replace { upload, checked } => {
+            let known = get(&work.txn, &upload.account, &upload.name.id())?;
+            let stored = known.map(|source| source.result.sbom_content);
+
+            let is_expected = stored.is_none()
+                || stored == *checked
+                || stored == Some(upload.result.sbom_content);
+            if is_expected { put(work, upload) } else { Ok(Answer::Done) }
+        }
         Change::Delete { account, id } => {
             let Some(source) = get(&work.txn, account, id)? else {
                 return reject(RejectionCode::SourceNotFound, message::source_not_found());

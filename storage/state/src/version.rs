@@ -3,11 +3,11 @@
 use crate::apply::{Result, Work, reject};
 use crate::job::queue;
 use crate::row::{self, StateError, at};
-use crate::{alert, event, node, own_role, tag};
+use crate::{alert, event, feed, node, own_role, tag};
 use kedge_artifact::time::Timestamp;
 use kedge_model::alert::SERIES_LEVEL;
 use kedge_model::approval;
-use kedge_model::cluster::{ClusterVersion, LEVEL_FIRST, NodeState};
+use kedge_model::cluster::{ClusterVersion, DATA_EXPIRY_LEVEL, LEVEL_FIRST, NodeState};
 use kedge_model::command::{Command, Response};
 use kedge_model::message;
 use kedge_model::rejection::RejectionCode;
@@ -85,6 +85,12 @@ pub(crate) fn raise(work: &mut Work<'_, '_>, level: u32) -> Result<()> {
     if before < STABLE_NAMES_SINCE && level >= STABLE_NAMES_SINCE {
         row::put(&mut work.txn, at::stable_names(), &version)?;
     }
+    if before < DATA_EXPIRY_LEVEL
+        && level >= DATA_EXPIRY_LEVEL
+        && feed::state(&work.txn)?.active.is_some()
+    {
+        row::put(&mut work.txn, at::data_expiry(), &version)?;
+    }
     event::record_cluster_event(
         work,
         event::ClusterEvent {
@@ -139,6 +145,11 @@ pub fn version(view: &dyn View) -> Read<Option<ClusterVersion>> {
 /// Returns when the cluster reached version 18, or `None` if it has not yet.
 pub fn stable_names_since(view: &dyn View) -> Read<Option<Timestamp>> {
     Ok(row::get::<ClusterVersion>(view, at::stable_names())?.map(|version| version.since))
+}
+
+/// Returns when the cluster reached version 28, if it had vulnerability data before that.
+pub fn data_expiry_since(view: &dyn View) -> Read<Option<Timestamp>> {
+    Ok(row::get::<ClusterVersion>(view, at::data_expiry())?.map(|version| version.since))
 }
 
 /// Returns the cluster version number; 1 if it was never raised.

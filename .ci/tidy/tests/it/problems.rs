@@ -7,7 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 
 /// Source paths that create problems.
-const SOURCES: [&str; 12] = [
+const SOURCES: [&str; 14] = [
+    "actors/engines/feeds/src/age.rs",
+    "node/app/src/assets/images/",
     "node/app/src/reporting/",
     "actors/src/signatures/",
     "storage/artifact/src",

@@ -17,6 +17,7 @@ use kedge_artifact::sbom::{Target, TargetKind};
 use kedge_catalogers::{Choice, Selection};
 use kedge_layers::entry_point::EntryPoint;
 use kedge_layers::excluded::Excluded;
+use kedge_layers::extras::secrets;
 use kedge_layers::layer::Limits;
 use kedge_layers::manifest::ImageConfig;
 use kedge_layers::tree::{Analysis, ImageInfo, SquashOptions};
@@ -140,7 +141,11 @@ impl PreparedTarget {
             capture: cache.captures(),
             ..options.limits
         };
+        let search = limits.extras.secrets.as_deref().zip(image.image_config.as_ref());
         let squash = SquashOptions {
+            config_secrets: search
+                .map(|(search, config)| secrets::in_config(search, config))
+                .unwrap_or_default(),
             files: options.files,
             catalogers,
             classifiers: limits.classifiers.clone(),
@@ -210,6 +215,8 @@ impl PreparedTarget {
         // The SBOM names an unidentified entry point.
         name.push_str(&format!("\0{:?}", self.squash.entry_point));
         name.extend(self.squash.windows.as_ref().map(|windows| format!("\0{windows:?}")));
+        name.extend(self.squash.config_secrets.iter().map(|secret| format!("\0{secret:?}")));
+
         let mut layers = Vec::with_capacity(self.image.layers.len());
         for layer in &self.image.layers {
             let key = LayerKey::of(layer)?;

@@ -72,6 +72,7 @@ pub(crate) async fn follow(
                 let found = present(found, documents);
                 let child = choose(&found, platform).map_err(TargetError::manifest(place))?;
                 notes.extend(other_windows_releases(&found, child));
+                notes.extend(other_platforms(&found, child));
 
                 let bytes = documents.manifest(&child.descriptor).await?;
                 index.get_or_insert(current.digest);
@@ -148,6 +149,20 @@ fn choose<'a>(
             (Some(_) | None, _) => Err(error),
         }
     })
+}
+
+/// Returns a remark that names the selected platform, if the index has others.
+fn other_platforms(index: &ImageIndex, selected: &IndexChild) -> Option<Problem> {
+    let selected = selected.platform.as_ref()?;
+    let images = index.children.iter().filter(|child| !child.attestation);
+    let others = images.filter_map(|child| child.platform.as_ref()).filter(|it| *it != selected);
+    let others = Vec::from_iter(others.map(ToString::to_string).collect::<BTreeSet<_>>());
+
+    let what = format!(
+        "checked the image for {selected}, but not those for {}; select one with --platform",
+        others.join(", ")
+    );
+    (!others.is_empty()).then(|| Problem::info(crate::OTHER_PLATFORMS, "", what))
 }
 
 /// Returns a gap for each other Windows image with the same platform. A host pulls the image for its

@@ -61,3 +61,6 @@ pub use sources::{
     open, open_local,
 };
 pub use spec::{SpecError, TargetSpec};
+
+/// Code of the remark that names the platforms of an index that were not read.
+pub const OTHER_PLATFORMS: &str = "other_platforms";

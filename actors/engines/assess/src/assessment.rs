@@ -55,6 +55,12 @@ impl Assessment<'_> {
                 both(policy, as_image(details), as_source(source))
             }
         };
+
+        // An image without packages still has a configuration and files that rules can check.
+        if !matches!(self.asset.kind, AssetKind::Image(_)) {
+            verdict.evaluation.add_gaps(asset.sbom.nothing_to_check());
+        }
+
         verdict.evaluation.add_cves(&self.findings.findings);
         verdict
     }

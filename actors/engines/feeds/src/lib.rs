@@ -51,6 +51,7 @@ mod ghsa;
 mod nvd;
 mod wordfence;
 
+pub mod age;
 pub mod published;
 pub mod skips;
 pub mod trusted_root;

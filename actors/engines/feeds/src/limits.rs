@@ -247,3 +247,12 @@ pub const STREAM_LAG_DAYS: i64 = 30;
 
 /// Days without a fix after which any stream is inactive. A small product may have none for a year.
 pub const STREAM_IDLE_DAYS: i64 = 730;
+
+/// Age at which a feed is reported as stale: twelve missed syncs at the default interval.
+pub const FEED_STALE_MS: i64 = 3 * 24 * 3_600_000;
+
+/// Default age in days at which synced data is a gap. It outlasts an outage over a long weekend.
+pub const DATA_AGE_DAYS_MAX: u32 = 7;
+
+/// Default age in days at which imported data is a gap. An air-gapped site gets a bundle every few weeks.
+pub const IMPORTED_DATA_AGE_DAYS_MAX: u32 = 30;

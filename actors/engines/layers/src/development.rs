@@ -10,7 +10,7 @@ use crate::tree::Squash;
 use kedge_artifact::package::PackageKind;
 use kedge_artifact::problem::Problem;
 use kedge_catalogers::development::{DirectDependency, development_only};
-use kedge_catalogers::{CatalogResult, DEVELOPMENT_NOT_READ};
+use kedge_catalogers::{CatalogResult, DEVELOPMENT_NOT_READ, evidence};
 use std::collections::{HashMap, HashSet};
 
 /// Directories in which package managers install the packages of a lock file.
@@ -21,6 +21,9 @@ const INSTALLED: [(PackageKind, &str); 5] = [
     (PackageKind::Python, ".venv/"),
     (PackageKind::Python, "venv/"),
 ];
+
+/// Runtimes that their packagers require among the development dependencies, and then ship.
+const SHIPPED_RUNTIMES: [&str; 3] = ["electron", "electron-nightly", "nw"];
 
 /// The projects that share one lock file.
 #[derive(Default)]
@@ -51,6 +54,7 @@ impl Squash<'_> {
         self.mark_by_manifests(others, files);
         if self.is_directory {
             mark_installed(others);
+            self.unmark_runtimes(others);
             self.mark_programs(others);
         }
     }
@@ -66,6 +70,31 @@ impl Squash<'_> {
         let locked = others.iter().filter(|it| split(&it.path).1 == "yarn.lock");
         let locked: HashSet<_> = locked.map(|it| key(split(&it.path).0, it)).collect();
         others.retain(|it| !is_loader(it) || !locked.contains(&key(split(&it.path).0, it)));
+    }
+
+    /// A runtime ships only if a project declares it. Some development tools depend on one too.
+    fn unmark_runtimes(&self, others: &mut [Sighting]) {
+        let is_runtime = |it: &&mut Sighting| {
+            it.package.kind == PackageKind::Npm
+                && SHIPPED_RUNTIMES.contains(&it.package.name.as_str())
+        };
+
+        for sighting in others.iter_mut().filter(is_runtime) {
+            let name = sighting.package.name.as_str();
+            let is_named = |asked: &String| asked.split('@').next() == Some(name);
+
+            let manifests = self.stack.visible().iter().filter(|it| {
+                split(&it.path).1 == "package.json"
+                    && !evidence::is_in_installed_package(&it.path)
+                    && !evidence::is_for_development(&it.path)
+            });
+            let purposes =
+                manifests.filter_map(|it| self.stack.facts(it.place)?.found.purpose.as_ref());
+            let is_declared =
+                purposes.flat_map(|it| &it.asked).flat_map(|it| &it.any_of).any(is_named);
+
+            sighting.package.development &= !is_declared;
+        }
     }
 
     /// Marks binaries inside a development Node module, such as esbuild's, as development

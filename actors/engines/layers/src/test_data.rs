@@ -2,8 +2,10 @@
 //! development packages, and a remark names every directory that is treated so because of its name.
 
 use crate::coverage::Leftover;
+use crate::links::split;
 use crate::locks::{project_of, upward};
 use crate::merged::Sighting;
+use crate::stack::Stack;
 use crate::tree::Squash;
 use kedge_artifact::problem::Problem;
 use kedge_catalogers::{DEVELOPMENT_NOT_READ, DEVELOPMENT_VERSION_NOT_EXACT, evidence};
@@ -81,6 +83,18 @@ impl Squash<'_> {
         );
         self.problems.push(Problem::info(DEVELOPMENT_DIRECTORIES, "", message));
     }
+}
+
+/// Returns true if the file is test data, an example, a template or documentation. A directory with such a
+/// name ships if it builds an image of its own. The examples below it often have one too, and do not ship.
+pub(crate) fn is_for_development(stack: &Stack<'_>, path: &str) -> bool {
+    let Some(directory) = evidence::development_directory(path) else { return false };
+    let has_file = |name: &str| stack.find(&format!("{directory}/{name}")).is_some();
+
+    let ships = split(path).0 == directory
+        && evidence::test_directory(path).is_none()
+        && (has_file("Dockerfile") || has_file("Containerfile"));
+    !ships
 }
 
 /// Returns the test directory of a source tree that contains the file. Names inside an installed

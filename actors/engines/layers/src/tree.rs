@@ -12,7 +12,7 @@ use crate::stack::{Place, Stack, VisibleEntry};
 use crate::windows::WindowsImage;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::distro::Distro;
-use kedge_artifact::extras::{AlteredFile, Extras};
+use kedge_artifact::extras::{AlteredFile, Extras, SecretFinding};
 use kedge_artifact::image::{FileEntry, FileKind, Layer, Platform};
 use kedge_artifact::package::PackageId;
 use kedge_artifact::problem::Problem;
@@ -53,6 +53,8 @@ pub struct SquashOptions {
     pub excluded: Excluded,
     pub entry_point: EntryPoint,
     pub windows: Option<WindowsImage>,
+    /// The secrets in the image's configuration.
+    pub config_secrets: Vec<SecretFinding>,
 }
 
 impl Default for SquashOptions {
@@ -65,6 +67,7 @@ impl Default for SquashOptions {
             excluded: Excluded::default(),
             entry_point: EntryPoint::default(),
             windows: None,
+            config_secrets: Vec::new(),
         }
     }
 }
@@ -336,6 +339,7 @@ impl<'a> Squash<'a> {
             open: &open,
             files: options.files,
             config,
+            config_secrets: &options.config_secrets,
         };
         extras::join(&options.extras, &seen)
     }

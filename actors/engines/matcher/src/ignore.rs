@@ -49,9 +49,9 @@ impl Suppressor<'_> {
             let reason = format!("{} is not affected according to the vendor", package.name);
             return Some(("not_affected", reason));
         }
-        if draft.undecided {
-            let reason =
-                "the vendor is still investigating whether the package is affected".to_owned();
+        // Other vendors' undecided records are findings. Photon's state a fix without its version.
+        if draft.undecided && finding.driver == "photon" {
+            let reason = "the vendor has not stated which versions are affected".to_owned();
             return Some(("under_investigation", reason));
         }
         if covers(&examined.channel_fixed, draft) {

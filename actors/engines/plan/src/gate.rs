@@ -1,10 +1,11 @@
 //! Evaluates the policy and the threshold for a predicted asset.
 
-use crate::input::{Checks, Prediction, Threshold};
+use crate::input::{Checks, Prediction};
 use crate::scenario::State;
-use kedge_artifact::enrichment::KEV_MISSING;
 use kedge_artifact::finding::Finding;
-use kedge_policy::evaluation::{FinalReason, PolicyFinding};
+use kedge_artifact::not_checked::{NotChecked, not_checked};
+use kedge_assess::{Evidence, Gate, GateResult, Rating, Threshold};
+use kedge_policy::evaluation::PolicyFinding;
 use kedge_policy::gates::vulnerabilities::{denied_ids, trigger_id};
 use kedge_policy::{Action, Evaluation};
 use kedge_remedy::PlanVerdict;
@@ -33,11 +34,6 @@ pub(crate) struct Assessment<'a> {
     blocking_ids: HashMap<String, bool>,
 }
 
-/// Returns true if the trigger ID of a rule's result identifies a finding.
-pub(crate) fn names_finding(result: &PolicyFinding) -> bool {
-    result.gate.eq_ignore_ascii_case("vulnerabilities") && result.trigger_id.contains('+')
-}
-
 impl<'a> Assessment<'a> {
     pub(crate) fn of(state: &State<'_>, checks: &Checks<'a>) -> Self {
         let evaluation = checks.policy.map(|policy| {
@@ -51,7 +47,7 @@ impl<'a> Assessment<'a> {
         let threshold = checks.threshold;
         let mut blockers: HashMap<Blocker, usize> = HashMap::new();
         let mut add = |blocker| *blockers.entry(blocker).or_default() += 1;
-        for finding in state.findings.iter().filter(|finding| threshold.blocks(finding)) {
+        for finding in state.findings.iter().filter(|finding| threshold.blocks(**finding)) {
             add(Blocker::Threshold(trigger_id(finding)));
         }
         let stopped = evaluation.as_deref().filter(|it| it.final_action == Action::Stop);
@@ -62,18 +58,12 @@ impl<'a> Assessment<'a> {
                 }
             }
         }
-        if stopped.is_some() || !blockers.is_empty() || threshold.secret_count > 0 {
+
+        let verdict = decide(state, checks, evaluation.as_deref());
+        if verdict == Some(PlanVerdict::Blocked) {
             blockers.insert(Blocker::Verdict, 1);
         }
-        let has_gaps = has_gaps(state, checks, evaluation.as_deref());
-        let warns = evaluation.as_ref().is_some_and(|it| it.final_action == Action::Warn);
-        let verdict = match (blockers.is_empty(), has_gaps, warns) {
-            (false, ..) => PlanVerdict::Blocked,
-            (true, true, _) => PlanVerdict::Incomplete,
-            (true, false, true) => PlanVerdict::Warning,
-            (true, false, false) => PlanVerdict::Passed,
-        };
-        let verdict = (evaluation.is_some() || threshold.is_set()).then_some(verdict);
+
         let blocking_ids = blocking_ids(&blockers, &state.findings);
         Self { verdict, evaluation, threshold, blockers, blocking_ids }
     }
@@ -97,26 +87,43 @@ impl<'a> Assessment<'a> {
     }
 }
 
-/// Returns true if a gap keeps the asset from passing.
-fn has_gaps(state: &State<'_>, checks: &Checks<'_>, evaluation: Option<&Evaluation>) -> bool {
-    let Checks { threshold, accepts_gap, .. } = *checks;
+/// Returns `None` if there is nothing to enforce.
+fn decide(
+    state: &State<'_>,
+    checks: &Checks<'_>,
+    evaluation: Option<&Evaluation>,
+) -> Option<PlanVerdict> {
+    let Checks { threshold, secret_count, accepts_gap, .. } = *checks;
+    let policy = evaluation.map(|_| Action::Stop);
+    let gate = Gate { threshold, secrets: secret_count > 0, policy, ..Gate::default() };
+    if !gate.is_set() {
+        return None;
+    }
 
-    let by_rules = evaluation.filter(|it| it.final_action_reason == FinalReason::PolicyEvaluation);
-    let of_policy = by_rules.map(Evaluation::not_checked).unwrap_or_default();
+    let mut asset = Evidence { secret_count, ..evaluation.map(Evidence::from).unwrap_or_default() };
+    asset.verdict_gaps.extend(not_checked(state.outside_gaps()));
+    if threshold.is_set() {
+        asset.findings = state.findings.iter().map(|finding| Rating::from(*finding)).collect();
+        asset.finding_gaps = not_checked(&state.gaps());
+    }
 
-    // A severity gate passes without KEV data.
-    let mut of_threshold = if threshold.is_set() { state.gaps() } else { Vec::new() };
-    of_threshold.retain(|gap| threshold.known_exploited || gap.code != KEV_MISSING);
+    let is_refused = |gap: &NotChecked| !accepts_gap(&gap.code);
+    asset.finding_gaps.retain(is_refused);
+    asset.verdict_gaps.retain(is_refused);
 
-    let problems = of_threshold.iter().chain(state.outside_gaps());
-    let mut codes = problems.map(|gap| &gap.code).chain(of_policy.iter().map(|gap| &gap.code));
-    codes.any(|code| !accepts_gap(code))
+    let warns = asset.action == Some(Action::Warn);
+    Some(match gate.decide(&[asset]) {
+        GateResult::Failed { .. } => PlanVerdict::Blocked,
+        GateResult::Incomplete { .. } => PlanVerdict::Incomplete,
+        GateResult::Passed if warns => PlanVerdict::Warning,
+        GateResult::Passed => PlanVerdict::Passed,
+    })
 }
 
 /// Returns the trigger IDs of the findings that a result is about, or one `None` if it is not about
 /// findings.
 fn blocked_ids(result: &PolicyFinding, findings: &[&Finding]) -> Vec<Option<String>> {
-    if names_finding(result) {
+    if result.names_finding() {
         return vec![Some(result.trigger_id.clone())];
     }
 

@@ -1,9 +1,9 @@
 //! The inputs of a plan.
 
-use kedge_artifact::advisory::SeverityRank;
-use kedge_artifact::finding::{Finding, Matches};
+use kedge_artifact::finding::Matches;
 use kedge_artifact::problem::Problem;
 use kedge_artifact::sbom::Sbom;
+use kedge_assess::Threshold;
 use kedge_policy::{Evaluation, PolicyDocument};
 
 /// An asset and its open findings.
@@ -53,6 +53,8 @@ pub struct Checks<'a> {
     pub find: &'a dyn Fn(&Sbom) -> Matches,
     pub policy: Option<PolicyCheck<'a>>,
     pub threshold: Threshold,
+    /// The number of secrets that block. No upgrade removes them.
+    pub secret_count: usize,
     /// Returns true if the gate passes despite the gaps that have this code.
     pub accepts_gap: &'a dyn Fn(&str) -> bool,
 }
@@ -72,24 +74,4 @@ pub struct Prediction<'a> {
     pub matches: &'a Matches,
     /// Index of the new base image in [`Asset::candidates`], if the base changes.
     pub base: Option<usize>,
-}
-
-/// The findings that block regardless of a policy, as with `--fail-on`.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Threshold {
-    pub severity: Option<SeverityRank>,
-    pub known_exploited: bool,
-    /// Number of secrets that block. No upgrade removes them.
-    pub secret_count: usize,
-}
-
-impl Threshold {
-    pub(crate) const fn is_set(self) -> bool {
-        self.severity.is_some() || self.known_exploited || self.secret_count > 0
-    }
-
-    pub(crate) fn blocks(self, finding: &Finding) -> bool {
-        self.severity.is_some_and(|least| finding.severity >= least)
-            || self.known_exploited && finding.kev.is_some()
-    }
 }

@@ -38,6 +38,7 @@ mod assemble;
 pub use advice::Advice;
 pub use assemble::{plan, plan_with_selection};
 pub use base::is_newer_tag;
-pub use input::{Asset, BaseCandidate, Checks, CurrentBase, PolicyCheck, Prediction, Threshold};
+pub use input::{Asset, BaseCandidate, Checks, CurrentBase, PolicyCheck, Prediction};
 pub use instructions::is_plain_package;
+pub use kedge_assess::Threshold;
 pub use versions::{is_major_upgrade, series_range};

@@ -1,12 +1,13 @@
 //! Summarizes the results of each policy rule in a sentence.
 
 use crate::findings;
-use crate::gate::{Assessment, names_finding};
-use crate::input::{Checks, Threshold};
+use crate::gate::Assessment;
+use crate::input::Checks;
 use crate::limits::MESSAGES_MAX;
 use crate::text::{agree, list};
 use kedge_artifact::advisory::{FixState, SeverityRank};
 use kedge_artifact::finding::Finding;
+use kedge_assess::Threshold;
 use kedge_policy::document::PolicyRule;
 use kedge_policy::evaluate::EVALUATION_ERROR;
 use kedge_policy::evaluation::{FinalReason, PolicyFinding};
@@ -104,7 +105,7 @@ pub(crate) fn of(
     checks: &Checks<'_>,
 ) -> Vec<PolicyReason> {
     let mut reasons: Vec<PolicyReason> = threshold(checks.threshold, open).into_iter().collect();
-    reasons.extend(secrets(checks.threshold.secret_count));
+    reasons.extend(secrets(checks.secret_count));
     if let (Some(evaluation), Some(policy)) = (&assessment.evaluation, checks.policy) {
         reasons.extend(rules(evaluation, policy.document, open));
     }
@@ -124,7 +125,7 @@ fn secrets(count: usize) -> Option<PolicyReason> {
 }
 
 fn threshold(threshold: Threshold, open: &[&Finding]) -> Option<PolicyReason> {
-    let matched: Vec<&Finding> = open.iter().copied().filter(|it| threshold.blocks(it)).collect();
+    let matched: Vec<&Finding> = open.iter().copied().filter(|it| threshold.blocks(*it)).collect();
     (!matched.is_empty()).then(|| {
         let predicate = agree(matched.len(), "fails the gate", "fail the gate");
         PolicyReason {
@@ -159,8 +160,8 @@ fn rules(
     let open: Vec<(String, &Finding)> = open.iter().map(|&it| (trigger_id(it), it)).collect();
     let results: Vec<_> = evaluation.findings.iter().filter(|it| it.action != Action::Go).collect();
     let is_same_rule = |a: &&PolicyFinding, b: &&PolicyFinding| {
-        (&a.policy_id, &a.rule_id, a.action, names_finding(a))
-            == (&b.policy_id, &b.rule_id, b.action, names_finding(b))
+        (&a.policy_id, &a.rule_id, a.action, a.names_finding())
+            == (&b.policy_id, &b.rule_id, b.action, b.names_finding())
     };
     reasons.extend(results.chunk_by(is_same_rule).map(|results| rule(results, document, &open)));
     // One gap usually affects several rules in the same way.
@@ -183,7 +184,7 @@ fn rule(
     let first = results[0];
     let sets = document.rule_sets.iter().filter(|set| set.id == first.policy_id);
     let found = sets.flat_map(|set| set.rules.iter().zip(1..)).find(|it| it.0.id == first.rule_id);
-    let mut reason = if names_finding(first) {
+    let mut reason = if first.names_finding() {
         let ids: HashSet<&str> = results.iter().map(|it| it.trigger_id.as_str()).collect();
         let matched = open.iter().filter(|(id, _)| ids.contains(id.as_str()));
         let matched: Vec<&Finding> = matched.map(|(_, finding)| *finding).collect();

@@ -4,6 +4,7 @@ use crate::document::{
     Allowlist, ArtifactType, ImageRef, ImageRefKind, MappingRule, PolicyDocument, PolicyRule,
     RuleParam, RuleSet, SourceMappingRule, VERSION,
 };
+use crate::gates::ONLY_IF_ENABLED;
 
 /// ID of the default policy. It is the same in every account, and existing clients depend on it.
 pub const DEFAULT_POLICY_ID: &str = "2c53a13c-1765-11e8-82ef-23527761d060";
@@ -95,11 +96,62 @@ fn image_rules() -> Vec<PolicyRule> {
     ]
 }
 
-/// Returns the default policy. It stops on vulnerabilities above medium severity and on an exposed
-/// SSH port. It warns about medium vulnerabilities, stale or missing advisory data, and a missing
-/// health check.
+/// Returns the default policy.
+///
+/// It stops on known exploited vulnerabilities, malware, vulnerabilities above medium severity and an
+/// exposed SSH port. It warns about medium and unrated vulnerabilities, secrets, stale or missing
+/// advisory data, and a missing health check.
 #[must_use]
 pub fn default_policy() -> PolicyDocument {
+    let exploited = |id| rule(id, "vulnerabilities", "kev_list", "STOP", &[]);
+    let unrated = |id| {
+        let params =
+            [("package_type", "all"), ("severity_comparison", "="), ("severity", "unknown")];
+        rule(id, "vulnerabilities", "package", "WARN", &params)
+    };
+    let of_scan = |id, gate, trigger, action| {
+        rule(id, gate, trigger, action, &[(ONLY_IF_ENABLED.name, "true")])
+    };
+
+    let mut policy = earlier_default_policy();
+    policy.rule_sets[0].rules.extend([
+        exploited("1f0c7d52-8b3e-4c61-a9d4-52e7b6f08c28"),
+        unrated("74a9e3b1-2d5f-4e87-b0c6-9c1d8a3f5e28"),
+        of_scan("c6b2f490-7e1a-4d38-8f25-3a9e0d7b1c28", "malware", "scans", "STOP"),
+        of_scan(
+            "0d8e5a73-4c9b-4f12-96e0-b7a2c5d41f28",
+            "secret_scans",
+            "content_regex_checks",
+            "WARN",
+        ),
+    ]);
+    policy.rule_sets[1].rules.extend([
+        exploited("8c3d1e96-5a7f-4b20-b4e8-6f2a9c0d7e28"),
+        unrated("e57b0a24-9f6c-4a83-8d19-2c4e7b3a6f28"),
+    ]);
+
+    let description = "stops on known exploited vulnerabilities, malware, vulnerabilities worse than \
+                       medium, and an exposed SSH port";
+    PolicyDocument { description: Some(description.to_owned()), ..policy }
+}
+
+/// Returns true for the default policy of a release before 0.28.
+#[must_use]
+pub fn is_earlier_default(document: &PolicyDocument) -> bool {
+    let mut earlier = earlier_default_policy();
+
+    // The first releases had no rules for sources.
+    if document.source_mappings.is_empty() {
+        earlier.source_mappings.clear();
+        earlier.rule_sets.truncate(1);
+    }
+    *document == earlier
+}
+
+/// Returns the default policy of cluster versions 8 to 27. Never change it, because it identifies the
+/// stored policies that no one has edited.
+#[must_use]
+pub fn earlier_default_policy() -> PolicyDocument {
     PolicyDocument {
         id: DEFAULT_POLICY_ID.to_owned(),
         name: "Default policy".to_owned(),

@@ -48,6 +48,13 @@ impl PolicyDocument {
         })
     }
 
+    /// Returns true if a rule needs vulnerability data.
+    #[must_use]
+    pub fn needs_advisories(&self) -> bool {
+        let mut rules = self.rule_sets.iter().flat_map(|set| &set.rules);
+        rules.any(|rule| rule.gate.eq_ignore_ascii_case("vulnerabilities"))
+    }
+
     /// Returns true if a rule needs the results of the secret search.
     #[must_use]
     pub fn needs_secrets(&self) -> bool {

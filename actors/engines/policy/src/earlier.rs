@@ -1,10 +1,10 @@
-//! The policy features that cluster versions 7 to 25 support. Nodes of those versions stop every
+//! The policy features that cluster versions 7 to 27 support. Nodes of those versions stop every
 //! image if the policy uses a newer feature, so a cluster that still has such nodes must not store
 //! that policy.
 
 use crate::allowlist::{is_pattern, trigger_ids};
 use crate::document::{ArtifactType, PolicyDocument, PolicyRule};
-use crate::gates::{analysis, find, package_licenses, signatures};
+use crate::gates::{ONLY_IF_ENABLED, analysis, find, package_licenses, signatures};
 use crate::limits::ALLOWLIST_PATTERNS_MAX;
 use crate::params::Params;
 use crate::pattern::{Expressions, Overrun, REGEX_PREFIX, needs_python_syntax};
@@ -95,6 +95,16 @@ const ADDED_IN_8: &[Row] = &[
 /// with its location. Returns `None` if cluster version `level` supports the document.
 #[must_use]
 pub fn required_version(document: &PolicyDocument, level: u32) -> Option<(u32, String)> {
+    let only_if_enabled = |rule: &PolicyRule| {
+        let name = ONLY_IF_ENABLED.name;
+        let has_param = rule.params.iter().any(|param| param.name.eq_ignore_ascii_case(name));
+        has_param.then(|| format!("parameter {name}"))
+    };
+    if level < 28
+        && let Some(what) = first_rule(document, only_if_enabled)
+    {
+        return Some((28, what));
+    }
     let by_package = |rule: &PolicyRule| {
         package_licenses::is_rule(rule).then(|| "trigger licenses/package".to_owned())
     };

@@ -49,7 +49,7 @@ pub fn evaluate_within(
         artifact: ArtifactType::Image,
     });
     let has_overrun = selection.is_some_and(|selection| selection.has_overrun);
-    let RuleResults { action: policy_action, findings, problems, policy_gaps, validity } =
+    let RuleResults { action: policy_action, findings, problems, gaps, validity } =
         evaluate_rules(budget, policy, rules, facts, now).stopped_if(has_overrun);
     let denied = selection.and_then(|found| document.denylisted_images.get(found.denied?));
     let allowed = selection.and_then(|found| document.allowlisted_images.get(found.allowed?));
@@ -61,7 +61,7 @@ pub fn evaluate_within(
     };
     // A verdict from an image list does not depend on the analysis, so it has no gaps.
     let gaps = match final_action_reason {
-        FinalReason::PolicyEvaluation => not_checked(facts.problems().chain(&policy_gaps)),
+        FinalReason::PolicyEvaluation => not_checked(&gaps),
         FinalReason::Allowlisted | FinalReason::Denylisted => Vec::new(),
     };
     Evaluation {
@@ -106,7 +106,7 @@ pub fn evaluate_source(
         allowlists: &it.allowlist_ids,
         artifact,
     });
-    let RuleResults { action, findings, problems, policy_gaps, validity } =
+    let RuleResults { action, findings, problems, gaps, validity } =
         evaluate_rules(Budget::default(), policy, rules, facts, now).stopped_if(overrun.occurred());
     let evaluation = Evaluation {
         passed: action.passes(),
@@ -120,7 +120,7 @@ pub fn evaluate_source(
         matched_allowlisted_images_rule: None,
         matched_denylisted_images_rule: None,
         evaluated_at: now,
-        not_checked: Some(not_checked(facts.problems().chain(&policy_gaps))),
+        not_checked: Some(not_checked(&gaps)),
         validity,
     };
     (evaluation, mapping.cloned())
@@ -139,7 +139,7 @@ struct RuleResults<'a> {
     action: Action,
     findings: Findings<'a>,
     problems: Vec<EvaluationProblem>,
-    policy_gaps: Vec<Problem>,
+    gaps: Vec<Problem>,
     validity: Validity,
 }
 
@@ -150,7 +150,7 @@ impl RuleResults<'_> {
         if has_overrun {
             let details =
                 format!("a mapping or image list cannot be evaluated: {}", Overrun::reason());
-            self.policy_gaps.push(Problem::error(RULE_NOT_JUDGED, "", details.as_str()));
+            self.gaps.push(Problem::error(RULE_NOT_JUDGED, "", details.as_str()));
             self.problems.push(EvaluationProblem::error("RuleEvaluationError", details));
             self.action = Action::Stop;
         }
@@ -180,6 +180,7 @@ fn evaluate_rules<'a>(
         names: OnceCell::new(),
         policy_gaps: Vec::new(),
         missing: Default::default(),
+        accepts_data_gaps: None,
     };
     let action = match (usable, &mapped) {
         (None, _) => Action::Stop,
@@ -194,8 +195,15 @@ fn evaluate_rules<'a>(
     run.data_problems();
     run.budget_problem();
     run.cut_problems();
-    let Run { findings, problems, policy_gaps, clock, .. } = run;
-    RuleResults { action, findings, problems, policy_gaps, validity: clock.validity() }
+
+    let Run { findings, problems, policy_gaps: mut gaps, clock, accepts_data_gaps, .. } = run;
+    match accepts_data_gaps {
+        Some(true) => {}
+        Some(false) => gaps.extend(facts.problems().cloned()),
+        // Missing advisories cannot change a verdict if no blocking rule reads them.
+        None => gaps.extend(facts.sbom.problems.iter().cloned()),
+    }
+    RuleResults { action, findings, problems, gaps, validity: clock.validity() }
 }
 
 pub(crate) fn allowlists<'a>(policy: &'a PolicyDocument, ids: &[String]) -> Vec<&'a Allowlist> {
@@ -215,6 +223,9 @@ struct Run<'a> {
     /// Two cached descriptions: of the gaps in the image's contents, and of the gaps in the
     /// contents and the advisory data together.
     missing: [OnceCell<Option<String>>; 2],
+    /// Whether an allowlist waives the gaps in the data for every blocking rule that they affect.
+    /// `None` if they affect no such rule.
+    accepts_data_gaps: Option<bool>,
 }
 
 /// A reason why rules could not be evaluated. One gap in the data often affects many rules.
@@ -264,8 +275,6 @@ impl Run<'_> {
         let place = RuleLocation { set, rule, gate, trigger };
         let blocks_from = rule.blocks_from().filter(|from| !self.clock.has_reached(*from));
         let action = if blocks_from.is_some() { Action::Warn } else { action };
-        let first_index = self.findings.listed.len();
-        let mut sink = Sink::new(place, action, &mut self.findings);
         let overrun = Overrun::default();
         let params = Params::new(rule, trigger, &policy.expressions, &overrun);
         let input = Rule {
@@ -275,6 +284,12 @@ impl Run<'_> {
             id: &rule.id,
             names: &self.names,
         };
+        if input.skips_disabled_scan(gate) {
+            return;
+        }
+
+        let first_index = self.findings.listed.len();
+        let mut sink = Sink::new(place, action, &mut self.findings);
         let outcome = (trigger.check)(&input, &mut sink).and_then(|()| check_types(&input));
         sink.finish();
         if let Some(from) = blocks_from
@@ -295,14 +310,13 @@ impl Run<'_> {
             }
             Ok(()) => {
                 if let Some(gap) = self.gap(trigger.depends_on) {
-                    self.failed(&place, format!("cannot be evaluated completely: {gap}"));
+                    self.data_gap(&place, format!("cannot be evaluated completely: {gap}"));
                 }
             }
         }
     }
 
-    /// Records the gap when no mapping matches. Anchore's contract requires the verdict `go` in
-    /// this case.
+    /// Records the gap when no mapping matches.
     fn unmapped(&mut self) {
         let tag = self.facts.full_tag();
         let what = format!("no policy mapping matches {tag}, so no rules were evaluated");
@@ -311,7 +325,8 @@ impl Run<'_> {
         self.problems.push(EvaluationProblem::warn("NoMatchedMappingWarning", details));
     }
 
-    fn failed(&mut self, place: &RuleLocation<'_>, message: String) {
+    /// Returns true if an allowlist waives the rule's finding.
+    fn failed(&mut self, place: &RuleLocation<'_>, message: String) -> bool {
         match self.failures.iter_mut().find(|failure| failure.reason == message) {
             Some(failure) => failure.more_count += 1,
             None => self.failures.push(Failure {
@@ -320,22 +335,33 @@ impl Run<'_> {
                 more_count: 0,
             }),
         }
+
         self.findings.push(place, EVALUATION_ERROR.to_owned(), message, Action::Warn);
+        self.findings.listed.last().is_some_and(|it| it.allowlisted && it.rule_id == place.rule.id)
     }
 
-    /// Records a failure that the rule itself caused. Gaps in the data are not recorded here,
-    /// because they are reported once for all rules. A failed `STOP` rule leaves a gap unless an
+    /// Records a failure that the rule itself caused. A failed `STOP` rule leaves a gap unless an
     /// allowlist waives the finding.
     fn policy_gaps(&mut self, place: &RuleLocation<'_>, message: String) {
-        self.failed(place, message.clone());
-        let is_accepted = self.findings.listed.last().is_some_and(|finding| finding.allowlisted);
-        let blocks = Action::parse(&place.rule.action) == Some(Action::Stop)
-            && place.rule.blocks_from().is_none_or(|from| self.clock.has_reached(from));
-        if !is_accepted && blocks {
+        let is_waived = self.failed(place, message.clone());
+        if !is_waived && self.blocks(place) {
             let (id, gate, trigger) = (&place.rule.id, place.gate.name, place.trigger.name);
             let rule = format!("rule '{id}' ({gate}/{trigger})");
             self.policy_gaps.push(Problem::error(RULE_NOT_JUDGED, rule, message));
         }
+    }
+
+    /// Records a failure that a gap in the data caused. Those gaps are reported once for all rules.
+    fn data_gap(&mut self, place: &RuleLocation<'_>, message: String) {
+        let is_waived = self.failed(place, message);
+        if self.blocks(place) {
+            self.accepts_data_gaps = Some(is_waived && self.accepts_data_gaps != Some(false));
+        }
+    }
+
+    fn blocks(&self, place: &RuleLocation<'_>) -> bool {
+        Action::parse(&place.rule.action) == Some(Action::Stop)
+            && place.rule.blocks_from().is_none_or(|from| self.clock.has_reached(from))
     }
 
     /// Describes the missing data that makes a trigger's result incomplete, if any.

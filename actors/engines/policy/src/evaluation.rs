@@ -1,11 +1,11 @@
 //! The result of a policy evaluation.
 
 use crate::Validity;
-use crate::document::{ImageSelectionRule, MappingRule, PolicyDocument};
+use crate::document::{ImageSelectionRule, MappingRule};
 use crate::evaluate::{EVALUATION_ERROR, RULE_NOT_JUDGED};
 use kedge_artifact::enrichment::KEV_MISSING;
 use kedge_artifact::finding::Finding;
-use kedge_artifact::not_checked::{MAJOR_GAP_CODES, NotChecked, not_checked};
+use kedge_artifact::not_checked::{NotChecked, not_checked};
 use kedge_artifact::problem::Problem;
 use kedge_artifact::time::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -138,6 +138,12 @@ pub fn with_cve(cve: Option<&str>, message: &str) -> String {
 }
 
 impl PolicyFinding {
+    /// Returns true if the trigger ID identifies a vulnerability in a package.
+    #[must_use]
+    pub fn names_finding(&self) -> bool {
+        self.gate.eq_ignore_ascii_case("vulnerabilities") && self.trigger_id.contains('+')
+    }
+
     /// Returns the ID in a trigger ID such as `GHSA-…+lodash`, unless it is a CVE ID.
     #[must_use]
     pub fn advisory(&self) -> Option<&str> {
@@ -175,7 +181,8 @@ pub struct EvaluationProblem {
 }
 
 impl EvaluationProblem {
-    pub(crate) fn error(problem_type: &str, details: impl Into<String>) -> Self {
+    #[must_use]
+    pub fn error(problem_type: &str, details: impl Into<String>) -> Self {
         let severity = ProblemSeverity::Error;
         Self { severity, problem_type: problem_type.to_owned(), details: details.into() }
     }
@@ -246,67 +253,12 @@ impl Evaluation {
         }
     }
 
-    /// Turns a pass into a stop if a rule lacked the data of a feed. Anchore's clients read only the
-    /// verdict, so they would deploy an unchecked image. `is_awaited` returns true for a gap that
-    /// the first download of a feed will close.
-    pub fn stop_if_feeds_are_missing(&mut self, is_awaited: impl Fn(&NotChecked) -> bool) {
-        let has_incomplete_rule =
-            self.findings.iter().any(|it| it.trigger_id == EVALUATION_ERROR && !it.allowlisted);
-        if !self.passed || !has_incomplete_rule {
-            return;
+    /// Adds gaps that the rules cannot see. A verdict from an image list has none.
+    pub fn add_gaps(&mut self, gaps: impl IntoIterator<Item = Problem>) {
+        let added = not_checked(&Vec::from_iter(gaps));
+        if !added.is_empty() && self.final_action_reason == FinalReason::PolicyEvaluation {
+            self.not_checked = Some([self.not_checked(), added].concat());
         }
-
-        let mut gaps = self.not_checked().into_iter();
-        let Some(gap) = gaps.find(|gap| FEED_GAPS.contains(&&*gap.code) && is_awaited(gap)) else {
-            return;
-        };
-
-        self.passed = false;
-        self.final_action = Action::Stop;
-        let details = format!(
-            "vulnerability rules cannot be evaluated until a feed has data ({}); check \
-             'kedgectl feed status', wait with 'kedgectl system wait --feeds' and check again",
-            gap.message
-        );
-        self.problems.push(EvaluationProblem::error("FeedsNotSyncedError", details));
-    }
-
-    /// Turns a pass into a stop, for the same clients, if a `STOP` rule could not be evaluated, or has not
-    /// seen the vulnerabilities of a whole distribution or ecosystem.
-    pub fn stop_if_a_rule_lacks_evidence(&mut self, policy: &PolicyDocument) {
-        let needs_advisories = self.has_incomplete_vulnerability_gate(policy);
-        let is_evidence = |code: &str| {
-            code == RULE_NOT_JUDGED || needs_advisories && MAJOR_GAP_CODES.contains(&code)
-        };
-
-        let gap = self.not_checked().into_iter().find(|gap| is_evidence(&gap.code));
-        let Some(gap) = gap.filter(|_| self.passed) else { return };
-
-        self.passed = false;
-        self.final_action = Action::Stop;
-        let details = format!(
-            "a STOP rule lacks its evidence ({}); provide it, or allowlist the rule's finding \
-             '{EVALUATION_ERROR}'",
-            gap.message
-        );
-        self.problems.push(EvaluationProblem::error("EvidenceMissingError", details));
-    }
-
-    fn has_incomplete_vulnerability_gate(&self, policy: &PolicyDocument) -> bool {
-        let blocks = |finding: &PolicyFinding| {
-            let sets = policy.rule_sets.iter().filter(|set| set.id == finding.policy_id);
-            let mut rules =
-                sets.flat_map(|set| &set.rules).filter(|rule| rule.id == finding.rule_id);
-
-            rules.any(|rule| {
-                Action::parse(&rule.action) == Some(Action::Stop)
-                    && rule.blocks_from().is_none_or(|from| from <= self.evaluated_at)
-            })
-        };
-
-        let incomplete =
-            self.findings.iter().filter(|it| it.trigger_id == EVALUATION_ERROR && !it.allowlisted);
-        incomplete.filter(|it| it.gate == "vulnerabilities").any(blocks)
     }
 
     /// Returns true if a blocking rule lacks evidence that only the image's layers and configuration have.
@@ -326,7 +278,7 @@ impl Evaluation {
 
 /// Derives the gaps of a verdict from the classes and texts of its problems. Used for verdicts that
 /// the first release stored.
-pub fn gaps_of<'a>(problems: impl Iterator<Item = (&'a str, &'a str)>) -> Vec<NotChecked> {
+fn gaps_of<'a>(problems: impl Iterator<Item = (&'a str, &'a str)>) -> Vec<NotChecked> {
     let gaps: Vec<Problem> = problems.filter_map(|(class, text)| as_stored(class, text)).collect();
     not_checked(&gaps)
 }

@@ -47,3 +47,7 @@ pub const VALIDATION_PROBLEMS_MAX: usize = 200;
 pub const DOCKERFILE_LINES_MAX: usize = 20_000;
 /// Maximum length of a message of the `signatures` gate, which quotes texts from a registry.
 pub const SIGNATURE_MESSAGE_CHARS_MAX: usize = 400;
+
+/// Packages of one ecosystem that must lack license data before that is a gap. Fewer are usually the
+/// application's own modules.
+pub const UNSTATED_LICENSES_MIN: usize = 5;

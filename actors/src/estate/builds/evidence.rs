@@ -54,6 +54,13 @@ impl Evidence {
         Ok(evidence)
     }
 
+    /// Returns the lines in which builds are superseded. A higher minor version is no evidence that a
+    /// lower one is unused.
+    pub(super) fn minor_lines(&self) -> Lines<'_> {
+        Lines::new(&self.builds, |_| true)
+    }
+
+    /// Returns the lines whose newest builds never become inactive.
     pub(super) fn lines(&self, settings: &Settings) -> Lines<'_> {
         let patterns: Vec<String> =
             settings.minor_lines.iter().map(|it| it.to_lowercase()).collect();

@@ -112,7 +112,7 @@ pub enum KeepReason {
     OwnLine,
     Moved,
     Newest,
-    /// It is the newest of its minor version, and the repository has a line for each.
+    /// It is the newest of its minor version, and a higher one exists.
     NewestOfMinor,
     /// Its line has a build that seems newer, but not all evidence agrees.
     InDoubt,
@@ -140,8 +140,8 @@ pub(super) struct Lines<'a> {
     pub(super) all: Vec<Vec<Member<'a>>>,
     /// The tags that are their own lines.
     singles: Vec<Member<'a>>,
-    /// The repositories with a line for each minor version.
-    minor_lines: HashSet<&'a str>,
+    /// The highest version in each repository and line of a major version.
+    highest: HashMap<(&'a str, Option<String>), &'a ParsedTag>,
 }
 
 impl<'a> Lines<'a> {
@@ -183,7 +183,14 @@ impl<'a> Lines<'a> {
         // A version is a better explanation than a commit, so its lines come first.
         let mut all: Vec<Vec<Member<'a>>> = lines.into_values().collect();
         all.sort_by_key(|members| (!members[0].tag.parsed.is_version(), &members[0].tag.name));
-        Self { builds, all, singles, minor_lines }
+
+        let mut highest = HashMap::new();
+        for BuildTag { name, parsed, .. } in all.iter().map(|members| members[0].tag) {
+            let known: &mut &ParsedTag =
+                highest.entry((split(name).0, parsed.line(false))).or_insert(parsed);
+            *known = std::cmp::max_by_key(*known, parsed, |it| &it.version);
+        }
+        Self { builds, all, singles, highest }
     }
 
     /// Returns the standing of each build.
@@ -223,12 +230,18 @@ impl<'a> Lines<'a> {
             KeepReason::LastPassed
         } else if newer.iter().any(|it| it.build != member.build && !it.is_preview) {
             KeepReason::InDoubt
-        } else if tag.parsed.is_version() && self.minor_lines.contains(tag.repository()) {
+        } else if self.has_higher_minor(member) {
             KeepReason::NewestOfMinor
         } else {
             KeepReason::Newest
         };
         Standing::Kept(reason, &tag.name)
+    }
+
+    fn has_higher_minor(&self, member: &Member<'a>) -> bool {
+        let parsed = &member.tag.parsed;
+        let highest = self.highest.get(&(member.tag.repository(), parsed.line(false)));
+        highest.is_some_and(|highest| highest.version.get(..2) > parsed.version.get(..2))
     }
 
     /// Returns for each build whether it is inactive, apart from its use.

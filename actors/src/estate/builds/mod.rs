@@ -127,15 +127,15 @@ impl Estate {
     ) -> Result<(Vec<LineHistory>, HashSet<String>), Fault> {
         let handle = self.indexer.shared.handle.clone();
         let settings = handle.read(|view| kedge_state::build::settings(view, account))?;
-        let Some(settings) = settings.filter(|it| it.is_enabled) else {
+        if !settings.is_some_and(|it| it.is_enabled) {
             return Ok(Default::default());
-        };
+        }
 
         let images = self.dated_images(account).await?.unwrap_or_default();
         let account = account.clone();
         off_thread(move || {
             let evidence = handle.read(|view| Evidence::read(view, &account, images))?;
-            Ok(histories(&evidence, &settings))
+            Ok(histories(&evidence))
         })
         .await
     }
@@ -157,9 +157,8 @@ fn statuses(
     protections: &Protections,
     now: Timestamp,
 ) -> Vec<PlannedBuild> {
-    let lines = evidence.lines(settings);
-    let standings = lines.standings();
-    let inactivity = lines.inactivity(now.0);
+    let standings = evidence.minor_lines().standings();
+    let inactivity = evidence.lines(settings).inactivity(now.0);
 
     let plan = |(position, row): (usize, &Image)| {
         let standing = standings[position].filter(|_| settings.is_enabled);
@@ -191,9 +190,9 @@ fn statuses(
 
 /// A build counts in only one line. Lines of versions come first, because a line of commits mixes the
 /// builds of all maintained releases.
-fn histories(evidence: &Evidence, settings: &Settings) -> (Vec<LineHistory>, HashSet<String>) {
+fn histories(evidence: &Evidence) -> (Vec<LineHistory>, HashSet<String>) {
     let is_superseded = |member: &Member<'_>| evidence.assets[member.build].is_superseded;
-    let lines = evidence.lines(settings);
+    let lines = evidence.minor_lines();
 
     let mut histories = Vec::new();
     let mut tags = HashSet::new();

@@ -1,5 +1,6 @@
 //! Assets: images, sources and uploaded SBOMs, with the attributes that findings are filtered by.
 
+use super::current::current_sources;
 use crate::checks::inputs::analysis_key;
 use crate::checks::names::{self, Names, repository_part};
 use crate::checks::vex::extended_support;
@@ -19,17 +20,13 @@ use kedge_model::asset::StoredAsset;
 use kedge_model::exception::Scope;
 use kedge_model::image::{AnalysisState, Image};
 use kedge_model::limits::IMAGE_TAGS_MAX;
-use kedge_model::source::{Build, Source};
+use kedge_model::source::Source;
 use kedge_model::tokens::AccountName;
 use kedge_state::row::StateError;
 use kedge_state::{image, source};
 use kedge_storage::kv::View;
-use kedge_version::Scheme;
 use std::borrow::Cow;
-use std::cmp::Ordering;
-use std::collections::{BTreeSet, HashMap};
-
-const MAIN_BRANCHES: [&str; 2] = ["main", "master"];
+use std::collections::BTreeSet;
 
 /// A shorter text would match the IDs of unrelated assets.
 const ID_PREFIX_CHARS_MIN: usize = 8;
@@ -103,15 +100,6 @@ pub(super) struct AssetInputs {
     pub(super) extended_support: Option<bool>,
 }
 
-/// Returns the IDs of the current assets among all sources and SBOMs of an account.
-pub(crate) fn current_sources(sources: &[Source]) -> BTreeSet<String> {
-    let mut by_name: HashMap<_, Vec<&Source>> = HashMap::new();
-    for source in sources {
-        by_name.entry((&source.name.host, &source.name.repository)).or_default().push(source);
-    }
-    by_name.into_values().flat_map(latest_versions).cloned().collect()
-}
-
 impl Asset {
     pub(in crate::estate) fn of_image(image: &Image, facts: &Facts) -> Self {
         let all: Vec<String> = facts.tags.iter().chain(&facts.old_tags).cloned().collect();
@@ -151,8 +139,8 @@ impl Asset {
     }
 
     /// Converts all sources and SBOMs of an account, without their verdicts.
-    pub(super) fn of_sources(sources: &[Source]) -> Vec<Self> {
-        let latest = current_sources(sources);
+    pub(super) fn of_sources(sources: &[Source], supersedes: bool) -> Vec<Self> {
+        let latest = current_sources(sources, supersedes);
         let convert = |source: &Source| Self {
             kind: if source.name.is_repository() { AssetKind::Source } else { AssetKind::Sbom },
             source_id: Some(source.id.clone()),
@@ -425,61 +413,5 @@ impl Asset {
                 .iter()
                 .any(|own| own == name || name.strip_prefix('/') == Some(own)),
         }
-    }
-}
-
-/// Returns the IDs of the current versions of one source or SBOM: the last upload, and the highest
-/// version of an SBOM or the last upload from a source's main branch. A later upload of an old
-/// release or of a feature branch must not hide the findings of the version in use.
-fn latest_versions(mut versions: Vec<&Source>) -> impl Iterator<Item = &String> {
-    versions.sort_by_key(|source| (source.last_updated, &source.id));
-    let builds = versions.iter().copied().flat_map(|source| &source.builds);
-    let branches: Vec<&str> = builds.map(branch_of).filter(|branch| !branch.is_empty()).collect();
-    let busiest = busiest_branch(&branches);
-
-    let is_main = |build: &Build| {
-        MAIN_BRANCHES.contains(&branch_of(build)) || Some(branch_of(build)) == busiest
-    };
-    let main = versions.iter().rfind(|source| source.builds.iter().any(is_main));
-    let sboms = versions.iter().filter(|source| !source.name.is_repository());
-    let highest = sboms.max_by(|a, b| {
-        Scheme::Fuzzy.compare(&a.name.revision, &b.name.revision).unwrap_or(Ordering::Equal)
-    });
-    [versions.last(), main, highest]
-        .map(Option::<&&Source>::copied)
-        .into_iter()
-        .flatten()
-        .map(|it| &it.id)
-}
-
-fn branch_of(build: &Build) -> &str {
-    build.branch.strip_prefix("refs/heads/").unwrap_or(&build.branch)
-}
-
-/// Guesses the default branch of a source that has none of [`MAIN_BRANCHES`]: the branch with the most
-/// uploads, and of those the oldest. `branches` has the branch of each upload, oldest first.
-fn busiest_branch<'a>(branches: &[&'a str]) -> Option<&'a str> {
-    if branches.iter().any(|branch| MAIN_BRANCHES.contains(branch)) {
-        return None;
-    }
-
-    let mut counts: HashMap<&str, usize> = HashMap::new();
-    for branch in branches {
-        *counts.entry(branch).or_default() += 1;
-    }
-
-    // Of equal items, `max_by_key` returns the last.
-    branches.iter().copied().rev().max_by_key(|branch| counts[branch])
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn without_a_main_branch_the_branch_with_the_most_uploads_counts() {
-        assert_eq!(busiest_branch(&["develop", "topic"]), Some("develop"));
-        assert_eq!(busiest_branch(&["topic", "trunk", "trunk", "fix"]), Some("trunk"));
-        assert_eq!(busiest_branch(&["topic", "topic", "main"]), None);
     }
 }

@@ -79,8 +79,9 @@ pub(super) struct Cache {
     pub(super) batches: SbomBatches,
     /// The last change of an image that the table has.
     image_position: Option<LogPosition>,
-    /// The sources in the table, and the policy and revision of their verdicts.
-    source_rows: (Vec<Source>, (String, u64)),
+    /// The sources in the table, the policy and revision of their verdicts, and whether builds are
+    /// superseded.
+    source_rows: (Vec<Source>, (String, u64), bool),
     /// The revision of the marks of assets in use that the sources reflect.
     use_revision: Option<u64>,
     /// The sources, converted.
@@ -96,9 +97,10 @@ fn source_assets(
     view: &dyn View,
     sources: &[Source],
     policy: &str,
+    supersedes: bool,
 ) -> Result<Vec<Arc<Asset>>, StateError> {
     let mut assets = Vec::with_capacity(sources.len());
-    for (mut asset, source) in Asset::of_sources(sources).into_iter().zip(sources) {
+    for (mut asset, source) in Asset::of_sources(sources, supersedes).into_iter().zip(sources) {
         asset.is_in_use = usage::reason(view, &source.account, &asset.digest)?.is_some();
 
         let verdict =
@@ -126,11 +128,12 @@ impl Cache {
         let is_use_same =
             sources.is_empty() || use_revision.is_some() && use_revision == self.use_revision;
 
-        let rows = (sources, revision);
+        let settings = handle.read(|view| kedge_state::build::settings(view, account))?;
+        let rows = (sources, revision, settings.is_some_and(|it| it.is_enabled));
         let mut earlier_sources = None;
         if rows != self.source_rows || !is_use_same {
-            let (sources, (policy, _)) = &rows;
-            let assets = handle.read(|view| source_assets(view, sources, policy))?;
+            let (sources, (policy, _), supersedes) = &rows;
+            let assets = handle.read(|view| source_assets(view, sources, policy, *supersedes))?;
             earlier_sources = Some(std::mem::replace(&mut self.sources, assets));
             self.source_rows = rows;
             self.use_revision = use_revision;

@@ -296,10 +296,8 @@ impl Match {
         self.ids().any(|own| own.eq_ignore_ascii_case(id))
     }
 
-    /// Returns the severity for ranking. A missing rating must not hide a known attack.
-    pub(super) fn ranked_severity(&self) -> SeverityRank {
-        let is_unrated = self.severity == SeverityRank::Unknown;
-        if is_unrated && self.is_attacked() { SeverityRank::Critical } else { self.severity }
+    pub(super) const fn ranked_severity(&self) -> SeverityRank {
+        self.severity.ranked(self.is_attacked())
     }
 
     pub(super) const fn is_attacked(&self) -> bool {

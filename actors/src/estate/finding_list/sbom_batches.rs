@@ -222,7 +222,7 @@ mod tests {
             created_at: Timestamp(0),
             last_updated: Timestamp(0),
         };
-        Arc::new(Asset::of_sources(&[source]).remove(0))
+        Arc::new(Asset::of_sources(&[source], false).remove(0))
     }
 
     fn generation() -> Arc<Dataset> {

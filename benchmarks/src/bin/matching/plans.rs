@@ -87,8 +87,13 @@ pub(super) fn run(data: &Data) {
             base: None,
             candidates: &[],
         };
-        let checks =
-            Checks { find, policy, threshold: Threshold::default(), accepts_gap: &|_| false };
+        let checks = Checks {
+            find,
+            policy,
+            threshold: Threshold::default(),
+            secret_count: 0,
+            accepts_gap: &|_| false,
+        };
         let (plan, plan_time) = timed(|| kedge_plan::plan(&asset, &checks));
         plan_times.push(plan_time);
         findings += matches.findings.len();

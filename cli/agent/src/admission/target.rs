@@ -64,7 +64,7 @@ impl AdmissionHandler {
         // Half of the time is left for the review itself.
         let halfway = deadline - deadline.saturating_duration_since(Instant::now()) / 2;
         match self.forward(&target, KEY_CHECK, halfway).await {
-            NodeReply::Answer(_) => Ok(target),
+            NodeReply::Answer(_) | NodeReply::Unconfirmed(_) => Ok(target),
             NodeReply::Rejected(reply) => Err(reply),
             NodeReply::Unavailable(why) if self.0.options.is_open.is_some() => {
                 Ok(Target { unverified: Some(why), ..target })

@@ -231,3 +231,28 @@ async fn a_token_is_exchanged_for_the_key_until_the_nodes_reject_it() {
         "a revoked key has no cached answers"
     );
 }
+
+#[tokio::test]
+async fn a_node_with_a_quorum_is_preferred() {
+    let (isolated, isolated_url) = listen().await;
+    let (other, other_url) = listen().await;
+    let unconfirmed =
+        json!({"uid": "2", "allowed": true, "auditAnnotations": {NO_QUORUM_ANNOTATION: "true"}});
+    set(&isolated, 200, json!({"response": unconfirmed}));
+
+    let (api, server) = listen().await;
+    let client =
+        Client::new(kedge_client::Options::new("test", vec![isolated_url, other_url])).unwrap();
+    let webhooks = Webhooks::new(Access::new(server, Login::None)).unwrap();
+    let options = OutageOptions { is_open: None, cache_ttl: TTL };
+    let desk = AdmissionHandler::new(client, webhooks, options, &Logger::new(|_, _| {}));
+    let rig = Rig { desk, node: other, api };
+
+    rig.node_answers(false);
+    assert_eq!(rig.ask(PATH, "a", "shop").await, Ok(false));
+
+    // Without another node, the response counts unless it contradicts a known denial.
+    rig.node_fails(503);
+    assert_eq!(rig.ask(PATH, "a", "shop").await, Ok(false));
+    assert_eq!(rig.ask(PATH, "b", "shop").await, Ok(true));
+}

@@ -1,6 +1,7 @@
 //! `application version` and `application artifact`, which name a version as `APPLICATION@VERSION`.
 
-use super::{DeleteArgs, Names, create_if_missing, delete, show, warn_about_gaps};
+use super::gates::warn_about_gaps;
+use super::{DeleteArgs, Names, create_if_missing, delete, show};
 use crate::Session;
 use crate::commands::documents::Artifact;
 use crate::commands::{image, source};

@@ -19,7 +19,7 @@ pub(crate) struct SettingsArgs {
     /// Remove builds from the current assets after 30 days without a push, check or use; =false keeps them
     #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true", require_equals = true, action = ArgAction::Set)]
     retire_inactive: Option<bool>,
-    /// Set the repositories that keep a line for each minor version, or none; * matches any text
+    /// Set the repositories whose newest build of each minor version never becomes inactive, or none; * matches any text
     #[arg(long, value_name = "PATTERN,…", value_delimiter = ',')]
     minor_lines: Option<Vec<String>>,
     /// List the builds that would retire, without changing anything

@@ -35,15 +35,25 @@ fn generation_cell(generation: Option<&FeedGeneration>) -> Cell {
     .into()
 }
 
-/// Formats a feed's age, such as `npm (feed osv), fetched 20 days ago`.
 pub(crate) fn warn_if_stale(session: &Session, stale_feed: Option<&FeedAge>) {
     if let Some(age) = stale_feed.map(describe_age) {
         session.ui.warn(&format!("stale vulnerability data: {age}; see 'kedgectl feed drivers'"));
     }
 }
 
+/// Formats a feed's age, such as `npm (feed osv), fetched 20 days ago`.
 fn describe_age(age: &FeedAge) -> String {
-    format!("{} (feed {}), fetched {}", age.scope, age.feed, text::age(age.fetched))
+    let expiry = age
+        .expires_at
+        .filter(|_| age.is_stale)
+        .map(|at| format!(", a gap from {}", text::date(at)));
+    format!(
+        "{} (feed {}), fetched {}{}",
+        age.scope,
+        age.feed,
+        text::age(age.fetched),
+        expiry.unwrap_or_default()
+    )
 }
 
 fn short(id: &str) -> String {

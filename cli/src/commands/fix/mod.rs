@@ -22,7 +22,7 @@ use crate::exit::{Exit, Failure};
 use crate::limits::FIX_STEPS_MAX;
 use clap::{Arg, Args};
 use files::Files;
-use kedge_api::kedge::fix_plan::PlanVerdict;
+use kedge_assess::GateResult;
 use methods::{Bench, Outcome};
 use std::collections::HashSet;
 use std::path::PathBuf;
@@ -126,11 +126,11 @@ pub(crate) async fn run(session: &Session, args: FixArgs) -> Result<Exit, Failur
 
     let has_failure =
         summary.open(&trial).any(|(_, outcome)| matches!(outcome, Outcome::Failed(_)));
-    Ok(match trial.plan.now.verdict {
-        Some(PlanVerdict::Blocked) => Exit::GateFailed,
-        Some(PlanVerdict::Incomplete) => Exit::Error,
-        Some(PlanVerdict::Passed | PlanVerdict::Warning) | None if has_failure => Exit::Error,
-        Some(PlanVerdict::Passed | PlanVerdict::Warning) | None => Exit::Ok,
+    Ok(match trial.gate {
+        Some(GateResult::Failed { .. }) => Exit::GateFailed,
+        Some(GateResult::Incomplete { .. }) => Exit::Error,
+        Some(GateResult::Passed) | None if has_failure => Exit::Error,
+        Some(GateResult::Passed) | None => Exit::Ok,
     })
 }
 

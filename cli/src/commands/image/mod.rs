@@ -22,6 +22,7 @@ mod short_name;
 mod signatures;
 mod stig;
 mod summary;
+mod tag;
 pub(super) mod verdict;
 pub(super) mod vulnerabilities;
 

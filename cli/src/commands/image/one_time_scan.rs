@@ -5,7 +5,8 @@ use crate::Session;
 use crate::commands::policy;
 use crate::commands::scan::target;
 use crate::exit::{Exit, Failure};
-use crate::not_checked::{AllowedGaps, from_api};
+use crate::gate::{self, AllowedGaps};
+use crate::not_checked::from_api;
 use crate::output::Spec;
 use crate::output::list::{Format, ListOutput};
 use clap::Args;
@@ -68,7 +69,9 @@ pub(super) async fn run(session: &Session, args: OneTimeScanArgs) -> Result<Exit
     for gap in gaps.iter().chain(others) {
         session.ui.warn(&format!("NOT CHECKED: {gap}"));
     }
-    args.accepted.gate(args.gate, result.status, &gaps)
+    gate::exit(
+        &args.accepted.policy_gate(args.gate)?.decide(&[verdict::evidence(result.status, gaps)]),
+    )
 }
 
 /// A valid reference is an image even if a file has the same name.

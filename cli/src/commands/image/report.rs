@@ -4,7 +4,7 @@ use super::vulnerabilities::Listing;
 use crate::Session;
 use crate::commands::documents::Artifact;
 use crate::commands::scan::render::risk_cell;
-use crate::commands::scan::reports::{Entry, Report, gitlab, junit, sarif};
+use crate::commands::scan::reports::{Entry, GateReport, Report, gitlab, junit, sarif};
 use crate::exit::Failure;
 use crate::output::list::{Column, Format, ListOutput, column, spare, whole, wide, wraps};
 use crate::output::table::{Cell, Tone};
@@ -13,6 +13,7 @@ use clap::Args;
 use kedge_api::NONE_TEXT;
 use kedge_api::anchore::vulnerabilities::ImagePackageVulnerability;
 use kedge_artifact::advisory::SeverityRank;
+use kedge_assess::Rating;
 use serde_json::json;
 use std::str::FromStr;
 
@@ -90,6 +91,7 @@ impl VulnOutput {
         session: &Session,
         listing: &Listing,
         rows: &[ImagePackageVulnerability],
+        gate: &GateReport,
     ) -> Result<(), Failure> {
         let Listing { artifact, name, gaps, envelope, rows: placeholder, .. } = listing;
         let is_image = matches!(artifact, Artifact::Image(_));
@@ -108,6 +110,7 @@ impl VulnOutput {
             findings: rows.iter().map(entry).collect(),
             gaps,
             steps: &[],
+            gate: Some(gate),
         };
         for spec in specs {
             match spec.format {
@@ -144,6 +147,10 @@ impl VulnOutput {
 
 pub(super) fn rank(row: &ImagePackageVulnerability) -> SeverityRank {
     SeverityRank::parse(&row.severity).unwrap_or_default()
+}
+
+pub(super) fn rating(row: &ImagePackageVulnerability) -> Rating {
+    Rating::new(rank(row), row.is_kev)
 }
 
 fn entry(row: &ImagePackageVulnerability) -> Entry {

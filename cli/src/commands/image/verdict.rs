@@ -2,6 +2,7 @@
 
 use super::baseline::{Comparison, FormerIds, former_ids};
 use super::names::{is_foreign, name_to_evaluate};
+use super::tag::{GatedImage, GatedImages};
 use super::{find_named, first_sync};
 use crate::Session;
 use crate::anchorectl;
@@ -10,7 +11,8 @@ use crate::commands::policy;
 use crate::commands::scan::render::action_cell;
 use crate::environment;
 use crate::exit::{Exit, Failure};
-use crate::not_checked::{AllowedGaps, from_api, repeats_gap};
+use crate::gate::{self, AllowedGaps};
+use crate::not_checked::{from_api_or_unknown, repeats_gap};
 use crate::output::list::{Column, ListOutput, column, whole, wide, wraps};
 use crate::output::table::{Cell, Tone, plain};
 use crate::text;
@@ -24,9 +26,12 @@ use kedge_api::kedge::findings::{Finding, FindingsQuery, GetImageFindings, Image
 use kedge_api::kedge::fix_plan::{FixPlanQuery, GetImageFixPlan};
 use kedge_artifact::finding_identity::FindingIdentity;
 use kedge_artifact::not_checked::NotChecked;
+use kedge_assess::Evidence;
 use kedge_client::Client;
+use kedge_policy::Action;
 use kedge_policy::evaluation::with_cve;
 use serde_json::{Value, json};
+use std::cmp::Reverse;
 
 #[derive(Debug, Args)]
 pub(crate) struct CheckArgs {
@@ -44,7 +49,8 @@ pub(crate) struct CheckArgs {
     /// Tag to evaluate the image under
     #[arg(short = 't', long, value_name = "TAG")]
     tag: Option<String>,
-    /// Exit with code 2 if the image fails the policy
+    /// Exit with code 2 if the image fails the policy. For a tag, adds and checks the image that it has
+    /// in the registry now, for every platform
     #[arg(short = 'f', long, alias = "fail-based-on-results")]
     gate: bool,
     /// Let the gate pass if this analyzed image has every vulnerability that stops the image
@@ -86,8 +92,19 @@ fn plan_request(
     GetImageFixPlan { image_digest, query: FixPlanQuery { tag, policy_id } }
 }
 
+/// The evaluation of one image.
+struct Checked {
+    subject: GatedImage,
+    evaluation: PolicyEvaluation,
+    /// The evaluation's status, or the status in comparison with the baseline.
+    status: PolicyStatus,
+    /// The lines that report the comparison.
+    comparison: Vec<String>,
+}
+
 pub(crate) async fn run(session: &Session, args: CheckArgs) -> Result<Exit, Failure> {
     let client = session.client()?;
+    let gate = args.accepted.policy_gate(args.gate)?;
     let (image, name) = find_named(session, &client, &args.image).await?;
     let policy_id = policy::optional_id(&client, args.policy.as_deref()).await?;
     let tag = match &args.tag {
@@ -97,6 +114,7 @@ pub(crate) async fn run(session: &Session, args: CheckArgs) -> Result<Exit, Fail
         Some(tag) => tag.clone(),
         None => name_to_evaluate(&name, &image),
     };
+    let stored_digest = image.image_digest;
     let query = CheckQuery {
         interactive: is_foreign(&tag, &image).then_some(true),
         tag,
@@ -107,36 +125,105 @@ pub(crate) async fn run(session: &Session, args: CheckArgs) -> Result<Exit, Fail
         kedge_allow_incomplete: args.accepted.query_parameter(),
         base_digest: None,
     };
-    let stage = session.ui.stage("Evaluating");
-    let evaluation = check(&client, &image, query.clone()).await?;
-    let baseline = match &args.baseline {
-        Some(name) => Some(check_baseline(session, &client, name, query).await?),
-        None => None,
+
+    let GatedImages { images, gaps: tag_gaps } = if gate.is_set() {
+        GatedImages::resolve(session, &client, &name, image).await?
+    } else {
+        GatedImages::only(image)
     };
+
+    let stage = session.ui.stage("Evaluating");
+    let mut all = Vec::new();
+    for subject in images {
+        // Another image of the tag may have been added under another name.
+        let has_tag = subject.image.image_detail.iter().any(|it| it.full_tag == query.tag);
+        let is_foreign = subject.image.image_digest != stored_digest && !has_tag;
+        let query = CheckQuery {
+            interactive: query.interactive.or(is_foreign.then_some(true)),
+            ..query.clone()
+        };
+        all.push(check_subject(session, &client, subject, query, args.baseline.as_deref()).await?);
+    }
     drop(stage);
 
+    let mut assets = Vec::new();
+    for checked in &all {
+        assets.push(evidence(
+            checked.status,
+            [gaps(latest(&checked.evaluation)?), tag_gaps.clone()].concat(),
+        ));
+    }
+
+    // The first of the worst results is shown.
+    let rank = |asset: &Evidence| Reverse((asset.action, !asset.verdict_gaps.is_empty()));
+    let shown = all.iter().zip(&assets).min_by_key(|(_, asset)| rank(asset));
+    if let Some((checked, asset)) = shown {
+        report(session, &client, &args, checked, &asset.verdict_gaps).await?;
+    }
+    for checked in all.iter().filter(|_| all.len() > 1) {
+        session.ui.note(&format!("{}: {}", checked.subject.platform, status(checked.status)));
+    }
+
+    gate::exit(&gate.decide(&assets))
+}
+
+/// The gates of a node's checks fail only on a stop, so they do not need to tell `warn` from `go`.
+pub(crate) fn evidence(status: PolicyStatus, verdict_gaps: Vec<NotChecked>) -> Evidence {
+    let action = match status {
+        PolicyStatus::Pass => Action::Go,
+        PolicyStatus::Fail => Action::Stop,
+    };
+    Evidence { action: Some(action), verdict_gaps, ..Evidence::default() }
+}
+
+async fn check_subject(
+    session: &Session,
+    client: &Client,
+    subject: GatedImage,
+    query: CheckQuery,
+    baseline: Option<&str>,
+) -> Result<Checked, Failure> {
+    let evaluation = check(client, &subject.image, query.clone()).await?;
     let result = latest(&evaluation)?;
-    write(session, &args, &image, &evaluation)?;
-    let gaps = gaps(result);
-    warn_about_problems(session, &result.evaluation_problems, &gaps);
-    for gap in &gaps {
+
+    let (status, comparison) = match baseline {
+        Some(name) => {
+            let (earlier, before) = check_baseline(session, client, name, query).await?;
+            let comparison = compare(client, &subject.image, result, &earlier, &before).await?;
+            (comparison.status, comparison_lines(&comparison))
+        }
+        None => (result.status, Vec::new()),
+    };
+    Ok(Checked { subject, evaluation, status, comparison })
+}
+
+async fn report(
+    session: &Session,
+    client: &Client,
+    args: &CheckArgs,
+    checked: &Checked,
+    gaps: &[NotChecked],
+) -> Result<(), Failure> {
+    let Checked { subject: GatedImage { image, .. }, evaluation, status, comparison } = checked;
+
+    write(session, args, image, evaluation)?;
+    warn_about_problems(session, &latest(evaluation)?.evaluation_problems, gaps);
+    for gap in gaps {
         session.ui.warn(&format!("NOT CHECKED: {gap}"));
     }
-    first_sync::warn(session, &client, &gaps).await;
-
-    let comparison = match &baseline {
-        Some((earlier, before)) => Some(compare(&client, &image, result, earlier, before).await?),
-        None => None,
-    };
-    let status = comparison.as_ref().map_or(result.status, |comparison| comparison.status);
+    first_sync::warn(session, client, gaps).await;
 
     // The node's plan would also require the fixes for unchanged findings.
-    if status == PolicyStatus::Fail
-        && baseline.is_none()
+    if *status == PolicyStatus::Fail
+        && args.baseline.is_none()
         && !args.history
         && args.output.has_table()
     {
-        let mut command = vec!["image", "fix", &args.image];
+        let pinned = format!("{}@{}", evaluation.evaluated_tag, image.image_digest);
+        let name = if checked.subject.platform.is_empty() { &args.image } else { &pinned };
+        let policy_id = args.policy.as_ref().map(|_| evaluation.policy_id.clone());
+
+        let mut command = vec!["image", "fix", name];
         command.extend(args.tag.iter().flat_map(|tag| ["--tag", tag]));
         command.extend(policy_id.iter().flat_map(|id| ["--policy", id]));
         let tag = Some(evaluation.evaluated_tag.clone());
@@ -144,10 +231,10 @@ pub(crate) async fn run(session: &Session, args: CheckArgs) -> Result<Exit, Fail
         fix_plan::suggest(session, &command, client.call(request)).await;
     }
 
-    if let Some(comparison) = &comparison {
-        report_comparison(session, comparison);
+    for line in comparison {
+        session.ui.note(line);
     }
-    args.accepted.gate(args.gate, status, &gaps)
+    Ok(())
 }
 
 /// Evaluates the baseline under the image's tag, so that the same rules and exceptions apply.
@@ -195,19 +282,17 @@ fn identities(image: &ImageFindings) -> Vec<FindingIdentity<'_>> {
     image.findings.iter().chain(suppressed).filter_map(Finding::identity).collect()
 }
 
-fn report_comparison(session: &Session, comparison: &Comparison<'_>) {
+fn comparison_lines(comparison: &Comparison<'_>) -> Vec<String> {
     let Comparison { new, unchanged_count, fixed_count, .. } = comparison;
-    for finding in new {
-        session
-            .ui
-            .note(&format!("new: {}", with_cve(finding.kedge_cve.as_deref(), &finding.message)));
-    }
+    let lines =
+        new.iter().map(|it| format!("new: {}", with_cve(it.kedge_cve.as_deref(), &it.message)));
 
-    session.ui.note(&format!(
+    let summary = format!(
         "compared with the baseline: {} ({} new, {fixed_count} fixed, {unchanged_count} unchanged)",
         status(comparison.status),
         new.len()
-    ));
+    );
+    lines.chain([summary]).collect()
 }
 
 pub(crate) fn warn_about_problems(
@@ -315,39 +400,17 @@ fn anchorectl_json(image: &AnchoreImage, evaluation: &PolicyEvaluation) -> Resul
     Ok(document)
 }
 
-/// Returns the gaps of a verdict. Nodes that run the first kedge release report gaps only as
-/// problems.
 pub(super) fn gaps(result: &PolicyEvaluationResult) -> Vec<NotChecked> {
-    if let Some(gaps) = &result.kedge_not_checked {
-        return from_api(gaps.clone());
-    }
-    if result.final_action_reason != FinalActionReason::PolicyEvaluation {
-        return Vec::new();
-    }
-    let problems = result.evaluation_problems.iter();
-    kedge_policy::evaluation::gaps_of(
-        problems.map(|p| (p.problem_type.as_str(), p.details.as_str())),
-    )
+    from_api_or_unknown(result.kedge_not_checked.clone())
 }
 
-/// Nodes before 0.18.0 need a tag, and get the image's first tag instead of its digest.
 async fn check(
     client: &Client,
     image: &AnchoreImage,
     query: CheckQuery,
 ) -> Result<PolicyEvaluation, Failure> {
     let image_digest = image.image_digest.to_string();
-    let first = image.image_detail.first().filter(|_| query.tag == image_digest);
-    let call = |query| {
-        client.call(GetImagePolicyCheckByDigest { image_digest: image_digest.clone(), query })
-    };
-
-    match (call(query.clone()).await.map_err(Failure::from), first) {
-        (Err(failure), Some(first)) if failure.exit == Exit::NotFound => {
-            Ok(call(CheckQuery { tag: first.full_tag.clone(), ..query }).await?)
-        }
-        (result, _) => result,
-    }
+    Ok(client.call(GetImagePolicyCheckByDigest { image_digest, query }).await?)
 }
 
 const fn status(status: PolicyStatus) -> &'static str {

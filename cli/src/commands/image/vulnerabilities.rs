@@ -1,15 +1,18 @@
 //! `image vuln`, and the filters and CI gates that `source vuln` shares.
 
-use super::report::{VulnOutput, rank};
+use super::report::{VulnOutput, rank, rating};
+use super::tag::{GatedImage, GatedImages};
 use super::{OUTDATED, find_named, first_sync, ignored, names};
 use crate::Session;
 use crate::commands::documents::Artifact;
 use crate::commands::feed::generation::warn_if_stale;
 use crate::commands::scan::ignore::IgnoreFile;
 use crate::commands::scan::render::totals;
+use crate::commands::scan::reports::GateReport;
 use crate::commands::scan::{fix_state, severity};
 use crate::exit::{Exit, Failure};
-use crate::not_checked::{AllowedGaps, from_api, from_problems};
+use crate::gate::{self, AllowedGaps};
+use crate::not_checked::from_api_or_unknown;
 use crate::text;
 use clap::{ArgAction, Args};
 use kedge_api::anchore::vulnerabilities::{
@@ -18,17 +21,17 @@ use kedge_api::anchore::vulnerabilities::{
     ImagePackageVulnerability, NOT_CHECKED, VulnerabilitiesQuery, VulnerabilityDocumentQuery,
 };
 use kedge_api::kedge::findings::convert::fix_word;
-use kedge_api::kedge::findings::{self as api, FindingsQuery, GetImageFindings, ImageFindings};
 use kedge_api::kedge::generations::FeedAge;
 use kedge_api::kedge::sources::{GetSourceCyclonedxJson, GetSourceCyclonedxXml};
 use kedge_artifact::advisory::{FixState, SeverityRank};
 use kedge_artifact::digest::Digest;
 use kedge_artifact::enrichment::KEV_MISSING;
 use kedge_artifact::finding::is_malware_id;
-use kedge_artifact::not_checked::{NotChecked, not_checked};
-use kedge_artifact::problem::Problem;
+use kedge_artifact::not_checked::NotChecked;
+use kedge_assess::{Evidence, Gate, GateResult, Threshold};
 use kedge_client::Client;
 use serde_json::{Value, json};
+use std::collections::HashSet;
 use std::path::PathBuf;
 
 #[derive(Debug, Args)]
@@ -57,7 +60,7 @@ pub(crate) struct VulnFlags {
     /// Has no effect, because results always reflect the current feed data
     #[arg(short = 'r', long, hide = true)]
     pub(crate) refresh: bool,
-    /// Hide vulnerabilities that the vendor will not fix
+    /// Hide vulnerabilities that the vendor will not fix; only the name anchorectl hides them by default
     #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true", require_equals = true, action = ArgAction::Set)]
     pub(crate) vendor_only: Option<bool>,
     /// Show only this severity or higher
@@ -136,21 +139,50 @@ impl VulnFlags {
         self.output.write_types(session.out, types).map(|()| Exit::Ok)
     }
 
-    /// Writes the outputs. The CI gate counts only the listed vulnerabilities.
+    fn gate(&self) -> Gate {
+        self.accepted
+            .threshold_gate(Threshold { severity: self.fail_on, known_exploited: self.fail_on_kev })
+    }
+
+    /// Writes the outputs. The CI gate counts only the listed vulnerabilities. `others` are the other
+    /// platforms of an image, whose rows and gaps are added.
     pub(crate) async fn show(
         &self,
         session: &Session,
         client: &Client,
         mut listing: Listing,
+        mut others: Vec<Listing>,
         ignore_files: &[IgnoreFile],
     ) -> Result<Exit, Failure> {
-        // Only the placeholder for an unchecked asset stays in the listing.
-        let found: Vec<_> = listing.rows.extract_if(.., |row| row.vuln != NOT_CHECKED).collect();
-        let total = found.len();
-        let mut rows = select(found, self);
-        ignored::remove(session, client, &listing.artifact, ignore_files, &mut rows).await?;
+        let mut rows = Vec::new();
+        let mut filtered_count = 0;
+        for part in std::iter::once(&mut listing).chain(&mut others) {
+            // Only the placeholder for an unchecked asset stays in the listing.
+            let mut found: Vec<_> =
+                part.rows.extract_if(.., |row| row.vuln != NOT_CHECKED).collect();
+            let total = found.len();
 
-        self.output.write(session, &listing, &rows)?;
+            found.retain(|row| self.selects(row));
+            ignored::remove(session, client, &part.artifact, ignore_files, &mut found).await?;
+            filtered_count += total - found.len();
+
+            let listed: HashSet<_> = rows.iter().map(row_key).collect();
+            found.retain(|row| !listed.contains(&row_key(row)));
+            rows.append(&mut found);
+        }
+        sort_by_risk(&mut rows);
+        for gap in others.into_iter().flat_map(|other| other.gaps) {
+            if !listing.gaps.contains(&gap) {
+                listing.gaps.push(gap);
+            }
+        }
+
+        let findings = rows.iter().map(rating).collect();
+        let asset =
+            Evidence { findings, finding_gaps: listing.gaps.clone(), ..Evidence::default() };
+        let report = GateReport::new(self.gate().decide(&[asset]), "finding", Vec::new());
+
+        self.output.write(session, &listing, &rows, &report)?;
         for (spec, is_xml) in self.output.cyclonedx() {
             session.out.write(spec, &cyclonedx(client, &listing, self, is_xml).await?)?;
         }
@@ -166,43 +198,88 @@ impl VulnFlags {
         warn_if_stale(session, stale_feed.as_ref());
 
         note_hidden(session, &name, accepted_count, hidden);
-        if rows.len() < total {
-            let findings = text::count(total - rows.len(), "finding");
+        if filtered_count > 0 {
+            let findings = text::count(filtered_count, "finding");
             session.ui.note(&format!("{findings} hidden by filters"));
         } else if rows.is_empty() && accepted_count.is_none() && hidden == HiddenCounts::default() {
             let scope = if gaps.is_empty() { "" } else { " in what could be checked" };
             session.ui.note(&format!("no vulnerabilities found{scope}"));
         }
-        gate(session, self, &rows, &gaps)
+
+        if let GateResult::Failed { reasons, .. } = &report.result {
+            session.ui.note(&gate::failure_line(reasons, "finding"));
+        }
+        gate::exit(&report.result)
+    }
+
+    fn selects(&self, row: &ImagePackageVulnerability) -> bool {
+        let has_state = |state: &FixState| row.kedge_fix_state.as_deref() == Some(fix_word(*state));
+        let is_hidden = self.only_fixed && row.fix == kedge_api::NONE_TEXT
+            || self.ignore_states.iter().any(has_state);
+
+        self.severity.is_none_or(|least| rating(row).severity() >= least)
+            && (!is_hidden || is_malware_id(&row.vuln))
     }
 }
 
 pub(crate) async fn run(session: &Session, args: VulnArgs) -> Result<Exit, Failure> {
-    let VulnArgs { image, base_digest, flags } = args;
+    let VulnArgs { image, base_digest, mut flags } = args;
     let ignore_files = flags.prepare(session)?;
     let client = session.client()?;
-    let (digest, name) = match image.parse::<Digest>() {
-        Ok(digest) => (digest.to_string(), image),
+    flags.vendor_only = flags.vendor_only.or((!crate::anchorectl::is_invoked()).then_some(false));
+
+    // The digest of each image, and the gaps of their tag.
+    let (name, digests, mut tag_gaps) = match image.parse::<Digest>() {
+        Ok(digest) => (image, vec![digest], Vec::new()),
         Err(_) => {
-            let (image, name) = find_named(session, &client, &image).await?;
-            (image.image_digest.to_string(), name)
+            let (stored, name) = find_named(session, &client, &image).await?;
+            let GatedImages { images, gaps } = if flags.gate().is_set() {
+                GatedImages::resolve(session, &client, &name, stored).await?
+            } else {
+                GatedImages::only(stored)
+            };
+
+            if images.len() > 1 {
+                let platforms: Vec<String> = images.iter().map(|it| it.platform.clone()).collect();
+                session.ui.note(&format!("checking the platforms {}", platforms.join(", ")));
+            }
+            (name, images.iter().map(|GatedImage { image, .. }| image.image_digest).collect(), gaps)
         }
     };
     if flags.available_types {
-        let mut types = client.call(GetImageVulnerabilityTypes { image_digest: digest }).await?;
+        let image_digest = digests[0].to_string();
+        let mut types = client.call(GetImageVulnerabilityTypes { image_digest }).await?;
         types.sort_unstable();
         return flags.write_types(session, &types);
     }
 
+    let mut listings = Vec::new();
+    for digest in digests {
+        listings.push(fetch(session, &client, &flags, &name, digest, base_digest.clone()).await?);
+    }
+
+    let mut first = listings.remove(0);
+    first.gaps.append(&mut tag_gaps);
+    flags.show(session, &client, first, listings, &ignore_files).await
+}
+
+async fn fetch(
+    session: &Session,
+    client: &Client,
+    flags: &VulnFlags,
+    name: &str,
+    digest: Digest,
+    base_digest: Option<String>,
+) -> Result<Listing, Failure> {
     let query = VulnerabilitiesQuery {
         vendor_only: flags.vendor_only,
         base_digest,
-        kedge_repository: names::repository(&name),
+        kedge_repository: names::repository(name),
         force_refresh: flags.refresh.then_some(true),
         include_vuln_description: flags.needs_descriptions().then_some(true),
     };
     let request = GetImageVulnerabilitiesByDigest {
-        image_digest: digest.clone(),
+        image_digest: digest.to_string(),
         vuln_type: flags.kind(),
         query,
     };
@@ -217,21 +294,16 @@ pub(crate) async fn run(session: &Session, args: VulnArgs) -> Result<Exit, Failu
         session.ui.warn(&format!("the analysis is {OUTDATED}"));
     }
 
-    let gaps = match response.kedge_not_checked.clone() {
-        Some(gaps) => from_api(gaps),
-        None => gaps_of_first_release(&client, &digest).await,
-    };
-    let listing = Listing {
-        artifact: Artifact::Image(digest),
-        name,
+    Ok(Listing {
+        artifact: Artifact::Image(digest.to_string()),
+        name: name.to_owned(),
         rows: std::mem::take(&mut response.vulnerabilities),
-        gaps,
+        gaps: from_api_or_unknown(response.kedge_not_checked.clone()),
         envelope: json!(response),
         stale_feed: response.kedge_stale_feed,
         accepted_count: response.kedge_accepted_count,
         hidden: response.kedge_hidden.unwrap_or_default(),
-    };
-    flags.show(session, &client, listing, &ignore_files).await
+    })
 }
 
 async fn cyclonedx(
@@ -269,24 +341,16 @@ async fn cyclonedx(
     })
 }
 
-/// Applies the filters, and sorts by risk. Nodes older than 0.11 return no risk score and no fix
-/// state. With such a node, severity determines the order and `--ignore-states` hides nothing.
-fn select(
-    mut rows: Vec<ImagePackageVulnerability>,
-    args: &VulnFlags,
-) -> Vec<ImagePackageVulnerability> {
-    rows.retain(|row| {
-        let has_state = |state: &FixState| row.kedge_fix_state.as_deref() == Some(fix_word(*state));
-        let is_hidden = args.only_fixed && row.fix == kedge_api::NONE_TEXT
-            || args.ignore_states.iter().any(has_state);
-        args.severity.is_none_or(|least| rank(row) >= least)
-            && (!is_hidden || is_malware_id(&row.vuln))
-    });
+/// Identifies a row across the platforms of an image.
+fn row_key(row: &ImagePackageVulnerability) -> (String, String) {
+    (row.vuln.clone(), row.package.clone())
+}
+
+fn sort_by_risk(rows: &mut [ImagePackageVulnerability]) {
     rows.sort_by(|a, b| {
         let risk = b.kedge_risk.unwrap_or_default().total_cmp(&a.kedge_risk.unwrap_or_default());
         risk.then_with(|| (rank(b), &a.vuln, &a.package).cmp(&(rank(a), &b.vuln, &b.package)))
     });
-    rows
 }
 
 fn note_hidden(session: &Session, asset: &str, accepted: Option<usize>, hidden: HiddenCounts) {
@@ -314,70 +378,4 @@ fn summary(rows: &[ImagePackageVulnerability], gaps: &[NotChecked]) -> String {
     let fixable = rows.iter().filter(|row| row.fix != kedge_api::NONE_TEXT).count();
     let exploited = rows.iter().filter(|row| row.is_kev).count();
     totals(&ranks, fixable, gaps.iter().all(|gap| gap.code != KEV_MISSING).then_some(exploited))
-}
-
-fn gate(
-    session: &Session,
-    args: &VulnFlags,
-    rows: &[ImagePackageVulnerability],
-    gaps: &[NotChecked],
-) -> Result<Exit, Failure> {
-    if args.fail_on.is_none() && !args.fail_on_kev {
-        return Ok(Exit::Ok);
-    }
-    let mut exit = Exit::Ok;
-    let mut check = |count: usize, condition: &str| {
-        if count > 0 {
-            session.ui.note(&format!("gate failed: {} {condition}", text::count(count, "finding")));
-            exit = Exit::GateFailed;
-        }
-    };
-    if let Some(least) = args.fail_on {
-        check(
-            rows.iter().filter(|row| rank(row) >= least).count(),
-            &format!("at or above {least}"),
-        );
-    }
-    if args.fail_on_kev {
-        check(rows.iter().filter(|row| row.is_kev).count(), "known to be exploited");
-    }
-    if exit != Exit::Ok {
-        return Ok(exit);
-    }
-    // Missing KEV data does not affect a gate on severity alone.
-    let relevant = gaps.iter().filter(|gap| args.fail_on_kev || gap.code != KEV_MISSING).cloned();
-    args.accepted.check_gaps(&relevant.collect::<Vec<_>>()).map(|()| Exit::Ok)
-}
-
-/// Fetches the gaps from a node that runs the first kedge release. A failure to fetch them is
-/// itself reported as a gap.
-async fn gaps_of_first_release(client: &Client, digest: &str) -> Vec<NotChecked> {
-    // Only the gaps are needed; filtering by the highest severity keeps the response small.
-    let query = FindingsQuery { severity: Some("critical".to_owned()), ..Default::default() };
-    let operation = GetImageFindings { image_digest: digest.to_owned(), query };
-    let answer = client.call(operation).await.map_err(Failure::from);
-    let message = match answer {
-        Ok(findings) => return from_problems(with_nvd(findings)),
-        Err(failure) if failure.exit == Exit::NotFound => {
-            "the server does not report what it could not check".to_owned()
-        }
-        Err(failure) => format!("failed to determine what was not checked: {}", failure.message),
-    };
-    not_checked(&[Problem::error("gaps_unknown", "", message)])
-}
-
-/// Adds the `nvd_data_missing` problem, which the first kedge release does not report. That release
-/// did not distinguish binaries that no feed lists from binaries without NVD data.
-fn with_nvd(findings: ImageFindings) -> Vec<api::Problem> {
-    let mut problems = findings.problems;
-    let has_nvd =
-        findings.coverage.iter().any(|part| part.scope == "cpe" && part.fetched.is_some());
-    let programs = problems.iter().find(|problem| problem.code == "binaries_not_matched");
-    if let Some(programs) = programs.filter(|_| !has_nvd) {
-        let message = format!("no data from NVD: {}", programs.message);
-        let (severity, place) = ("error".to_owned(), "cpe".to_owned());
-        let code = "nvd_data_missing".to_owned();
-        problems.push(api::Problem { code, severity, place, message });
-    }
-    problems
 }

@@ -53,14 +53,6 @@ pub(super) async fn run(
             ));
         }
 
-        if preview.supported_count > 0 {
-            session.ui.note(&format!(
-                "{} would be deleted before the end of support; to keep one, run 'kedgectl application \
-                 version support NAME@VERSION'",
-                text::count_u64(preview.supported_count, "version")
-            ));
-        }
-
         if args.dry_run {
             session.ui.note(&format!("{count} would be deleted"));
             return args.output.list(session.out, "RetentionPreview", &preview.objects, &columns());

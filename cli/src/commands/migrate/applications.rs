@@ -20,7 +20,7 @@ use kedge_api::anchore::relationships::{
 use kedge_api::anchore::sources::{
     GetSource, GetSourceSbomNativeJson, ListSources, SourceManifest,
 };
-use kedge_api::kedge::imports::{HistoryRequest, ImportHistory, ImportSource};
+use kedge_api::kedge::imports::{HistoryRequest, ImportHistory, ImportSource, ImportSourceQuery};
 use kedge_artifact::digest::Digest;
 use kedge_client::Request;
 use serde_json::{Value, json};
@@ -151,8 +151,11 @@ async fn import_source(
     parts.put("sbom", Some(sbom));
 
     let (media_type, bytes) = parts.finish();
-    let response =
-        migration.node.fetch(Request::new(ImportSource {}).with_body(&media_type, bytes)).await?;
+    let query = ImportSourceQuery { force: Some(true) };
+    let response = migration
+        .node
+        .fetch(Request::new(ImportSource { query }).with_body(&media_type, bytes))
+        .await?;
     Ok(migration.node.json::<SourceManifest>(&response.bytes)?.source.uuid)
 }
 

@@ -7,14 +7,15 @@ use super::{source_name, trivy, unidentified};
 use crate::commands::db::shared::SharedFlags;
 use crate::commands::db::{DatabaseFlags, MirrorFlags};
 use crate::exit::Failure;
-use crate::not_checked::AllowedGaps;
+use crate::gate::AllowedGaps;
 use crate::output::Spec;
 use crate::{Session, text};
 use clap::Args;
 use kedge_artifact::advisory::{FixState, SeverityRank};
 use kedge_artifact::unidentified::UnidentifiedKind;
-use kedge_assess::Name;
+use kedge_assess::{Gate, Name, Threshold};
 use kedge_matcher::MatchOptions;
+use kedge_policy::Action;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -106,7 +107,8 @@ pub(crate) struct ScanArgs {
     /// replace it (repeatable; implies --fix-plan)
     #[arg(long, value_name = "REF")]
     pub(super) base: Vec<String>,
-    /// Fail if the vulnerability data is older than this, such as 12h or 5d
+    /// Fail if the vulnerability data is older than this, such as 12h or 5d (default: a gate does not
+    /// pass after 7d, or after 30d for imported data)
     #[arg(long, value_name = "AGE", value_parser = text::duration)]
     pub(super) max_db_age: Option<Duration>,
     /// Do not download vulnerability data; connect only to the target's registry
@@ -153,16 +155,14 @@ impl ScanArgs {
         }
     }
 
-    /// Returns true if a CI gate is about the target's content, and not about its findings.
-    pub(super) const fn has_content_gate(&self) -> bool {
-        self.fail_on_secrets || !self.fail_on_unidentified.is_empty()
-    }
-
-    /// Returns true if a CI gate other than a policy needs complete vulnerability data.
-    pub(super) fn has_feed_gate(&self) -> bool {
-        self.fail_on.is_some()
-            || self.fail_on_kev
-            || self.fail_on_unidentified.contains(&UnidentifiedKind::Package)
+    pub(super) fn gate(&self) -> Gate {
+        let threshold = Threshold { severity: self.fail_on, known_exploited: self.fail_on_kev };
+        Gate {
+            secrets: self.fail_on_secrets,
+            unidentified: self.fail_on_unidentified.clone(),
+            policy: self.fail_on_policy.as_deref().and_then(Action::parse),
+            ..self.accepted.threshold_gate(threshold)
+        }
     }
 
     pub(super) fn match_options(&self) -> MatchOptions {

@@ -6,14 +6,14 @@ use super::data::Query;
 use super::document::{Changes, ScanDocument};
 use super::gap_identity;
 use super::ignore::{self, IgnoreFile};
-use super::shipping::{BaselineProjects, ProjectInventory, Shipping};
+use super::shipping::{BaselineProjects, ProjectInventory, Shipping, directories_of};
 use super::target::Content;
 use kedge_api::kedge::findings::{self as api, convert};
 use kedge_artifact::advisory::SeverityRank;
 use kedge_artifact::distro::Distro;
 use kedge_artifact::finding::{Finding, Matches, Suppressed};
 use kedge_artifact::finding_identity::FindingIdentity;
-use kedge_artifact::package::Package;
+use kedge_artifact::package::{Package, PackageId};
 use kedge_artifact::problem::Problem;
 use kedge_artifact::sbom::Sbom;
 use kedge_policy::Policy;
@@ -54,6 +54,8 @@ pub(super) struct Baseline {
     /// Only two lists of projects have comparable numbers of copies.
     counts_copies: bool,
     has_development: bool,
+    /// With `--dev`, the baseline without its development packages. A finding that starts to ship is new.
+    shipped: Option<Box<Self>>,
     pub(super) projects: BaselineProjects,
     /// The ignore files as the baseline has them. Only a Git revision has any.
     pub(super) ignore_files: Option<Vec<IgnoreFile>>,
@@ -81,7 +83,7 @@ pub(super) fn inventory(sbom: &Sbom, has_development: bool) -> Vec<String> {
 
 /// Lists the packages of each project. A single project needs no list, because the number of copies tells all.
 pub(super) fn project_inventory(sbom: &Sbom, has_development: bool) -> ProjectInventory {
-    let directories = sbom.projects.iter().map(|project| project.directory.clone());
+    let directories = sbom.projects.iter().flat_map(directories_of).map(str::to_owned);
     let mut inventory: ProjectInventory = directories.map(|it| (it, BTreeSet::new())).collect();
     if inventory.len() < 2 {
         return ProjectInventory::new();
@@ -94,6 +96,10 @@ pub(super) fn project_inventory(sbom: &Sbom, has_development: bool) -> ProjectIn
         }
     }
     inventory
+}
+
+fn development_packages(sbom: &Sbom) -> HashSet<&PackageId> {
+    sbom.packages.iter().filter(|package| package.development).map(|package| &package.id).collect()
 }
 
 fn tally(lines: Vec<String>) -> HashMap<String, usize> {
@@ -169,27 +175,65 @@ impl Baseline {
             compares_paths: query.policy.is_some_and(has_path_rules),
             counts_copies,
             has_development: query.args.dev,
+            shipped: None,
             projects: BaselineProjects::default(),
             ignore_files: None,
         }
     }
 
     pub(super) fn of_target(content: &Content, matches: &Matches, query: &Query<'_>) -> Self {
-        let findings = matches.findings.iter().map(convert::finding).collect();
         let has_development = query.args.dev;
-        let packages = tally(inventory(&content.sbom, has_development));
-        let has_projects = Shipping::of(&content.sbom, true, &BTreeSet::new()).has_projects();
-        let inventory = project_inventory(&content.sbom, has_development);
+        let shipped =
+            has_development.then(|| Box::new(Self::of_packages(content, matches, query, false)));
 
         Self {
             gaps: gap_identity::all(content, matches, has_development),
             gap_count: gap_identity::own_gaps(content, matches).count(),
+            shipped,
+            ..Self::of_packages(content, matches, query, has_development)
+        }
+    }
+
+    fn of_packages(
+        content: &Content,
+        matches: &Matches,
+        query: &Query<'_>,
+        has_development: bool,
+    ) -> Self {
+        let sbom = &content.sbom;
+        let skipped = if has_development { HashSet::new() } else { development_packages(sbom) };
+        let findings = matches.findings.iter().filter(|it| !skipped.contains(&it.package));
+
+        let packages = tally(inventory(sbom, has_development));
+        let has_projects = Shipping::of(sbom, true, &BTreeSet::new()).has_projects();
+        let inventory = project_inventory(sbom, has_development);
+
+        Self {
+            has_development,
             projects: BaselineProjects { inventory, ..BaselineProjects::default() },
-            ..Self::new(findings, &packages, has_projects, query)
+            ..Self::new(findings.map(convert::finding).collect(), &packages, has_projects, query)
         }
     }
 
     pub(super) fn of_report(report: &ScanDocument, query: &Query<'_>) -> Self {
+        let shipped = report.sbom.shipped.as_ref().filter(|_| query.args.dev).map(|packages| {
+            let is_shipped = |it: &api::Finding| {
+                let api::FindingPackage { kind, name, version, .. } = &it.package;
+                packages.contains(&release(kind, name, version))
+            };
+
+            let mut report = report.clone();
+            report.findings.retain(is_shipped);
+            report.suppressed.retain(|it| is_shipped(&it.finding));
+            report.sbom.packages = Some(packages.clone());
+            report.sbom.projects.clear();
+            Box::new(Self { has_development: false, ..Self::of_listed(&report, query) })
+        });
+
+        Self { shipped, ..Self::of_listed(report, query) }
+    }
+
+    fn of_listed(report: &ScanDocument, query: &Query<'_>) -> Self {
         let unchanged = report.suppressed.iter().filter(|it| it.rule == RULE);
         let findings = report.findings.iter().chain(unchanged.map(|it| &it.finding));
         let ruled_out = report.suppressed.iter().filter(|it| !FILTER_RULES.contains(&&*it.rule));
@@ -218,8 +262,29 @@ impl Baseline {
 
     /// Moves the unchanged findings to the suppressed list. Malware is never suppressed.
     pub(super) fn suppress(&self, sbom: &Sbom, matches: &mut Matches) {
-        let shipping = Shipping::of(sbom, self.has_development, &self.projects.generated);
+        let generated = &self.projects.generated;
+        let are_new = self.are_new(sbom, matches, generated);
+        let start_to_ship = self.shipped.as_ref().map(|it| it.are_new(sbom, matches, generated));
+
+        for (index, finding) in std::mem::take(&mut matches.findings).into_iter().enumerate() {
+            let is_new = are_new[index] || start_to_ship.as_ref().is_some_and(|all| all[index]);
+
+            if finding.is_malware() || is_new {
+                matches.findings.push(finding);
+            } else {
+                let reason = "the baseline has this finding too".to_owned();
+                matches.suppressed.push(Suppressed { finding, rule: RULE.to_owned(), reason });
+            }
+        }
+    }
+
+    /// Returns for each finding whether it is new. `generated` has the paths of projects that do not count.
+    fn are_new(&self, sbom: &Sbom, matches: &Matches, generated: &BTreeSet<String>) -> Vec<bool> {
+        let shipping = Shipping::of(sbom, self.has_development, generated);
+        let skipped =
+            if self.has_development { HashSet::new() } else { development_packages(sbom) };
         let count_of = |finding: &Finding| match shipping.copies(&finding.package) {
+            _ if skipped.contains(&finding.package) => 0,
             count if self.counts_copies => count,
             count => count.min(1),
         };
@@ -229,19 +294,13 @@ impl Baseline {
             *totals.entry(key(finding, &finding.vulnerability)).or_default() += count_of(finding);
         }
 
-        for finding in std::mem::take(&mut matches.findings) {
-            let total = totals[&key(&finding, &finding.vulnerability)];
-            let count = count_of(&finding);
-            let is_new = count > 0
-                && (!self.has(&finding, count, total) || self.starts_to_ship(&finding, &shipping));
-
-            if finding.is_malware() || is_new {
-                matches.findings.push(finding);
-            } else {
-                let reason = "the baseline has this finding too".to_owned();
-                matches.suppressed.push(Suppressed { finding, rule: RULE.to_owned(), reason });
-            }
-        }
+        let is_new = |finding: &Finding| {
+            let total = totals[&key(finding, &finding.vulnerability)];
+            let count = count_of(finding);
+            count > 0
+                && (!self.has(finding, count, total) || self.starts_to_ship(finding, &shipping))
+        };
+        matches.findings.iter().map(is_new).collect()
     }
 
     /// Returns true if a project of the baseline gains the finding. Another project may lose it at the same time.

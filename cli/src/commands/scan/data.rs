@@ -75,7 +75,7 @@ impl Criteria<'_> {
     }
 
     pub(super) fn demand(self) -> Demand {
-        let has_gate = self.args.has_feed_gate() || self.policy.is_some();
+        let has_gate = self.args.gate().reads_feeds() || self.policy.is_some();
 
         Demand {
             is_gated: has_gate || self.args.fetch_nvd || !self.args.severity.is_empty(),
@@ -158,7 +158,6 @@ impl<'a> Data<'a> {
         {
             session.ui.note(&format!("this scan downloads no feeds; to add {feed}, run 'kedgectl db update --driver {feed}'"));
         }
-        describe(session, &dataset);
         Ok(Self::Fixed(Arc::new(dataset)))
     }
 
@@ -229,6 +228,8 @@ impl<'a> Data<'a> {
                     let gap = super::on_demand::ratings_not_fetched(query, &matches, &state);
                     matches.problems.extend(gap);
                 }
+
+                describe(session, &advisories, &matches);
                 Ok((advisories, matches))
             }
             Self::Shared(copy) => super::shared_copy::find(session, &**copy, query).await,
@@ -248,15 +249,17 @@ pub(super) async fn find_on_demand(
 ) -> Result<(Advisories<'static>, Matches), Failure> {
     let (advisories, matches) = super::on_demand::find(session, database, query).await?;
 
-    describe(session, &advisories.dataset);
+    describe(session, &advisories, &matches);
     session.ui.finished("Matched vulnerabilities", &super::match_count(&matches));
     Ok((advisories, matches))
 }
 
-fn describe(session: &Session, dataset: &Dataset) {
-    let manifest = dataset.manifest();
-    let records: u64 = manifest.drivers.iter().map(|driver| driver.records).sum();
-    let records = text::count(usize::try_from(records).unwrap_or(usize::MAX), "record");
-    let detail = format!("built {}, {records}", text::ago(manifest.built, text::now()));
+fn describe(session: &Session, advisories: &Advisories<'_>, matches: &Matches) {
+    let drivers = advisories.dataset.manifest().drivers.iter();
+    let mut detail = text::count_u64(drivers.map(|driver| driver.records).sum(), "record");
+
+    if let Some(age) = super::age::oldest(advisories, matches, None) {
+        detail += &format!(", {} as of {}", age.scope, text::age(age.fetched));
+    }
     session.ui.finished("Vulnerability database", &detail);
 }

@@ -3,6 +3,7 @@
 //! Findings have the same shape as in the node's `/kedge/v1/images/{digest}/findings`. The document
 //! has no timestamp of the run, so the same input and data always produce the same bytes.
 
+use super::reports::GateReport;
 use super::shipping::ProjectInventory;
 use crate::exit::Failure;
 use crate::output::API_VERSION;
@@ -14,6 +15,7 @@ use kedge_artifact::extras::{State, analyzer};
 use kedge_artifact::finding::Matches;
 use kedge_artifact::not_checked::{NotChecked, not_checked};
 use kedge_artifact::unidentified::unidentified;
+use kedge_assess::GateResult;
 use kedge_policy::Evaluation;
 use serde::{Deserialize, Serialize};
 
@@ -67,6 +69,29 @@ pub(crate) struct ScanDocument {
     /// The comparison with `--baseline`. `findings` then has only the new findings.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) baseline: Option<Changes>,
+    /// Set if the scan has a CI gate.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) gate: Option<GateDocument>,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct GateDocument {
+    /// `passed`, `failed` or `incomplete`.
+    pub(crate) result: String,
+    /// Why the gate did not pass: a summary, and then each cause that is not a finding.
+    pub(crate) reasons: Vec<String>,
+}
+
+impl From<&GateReport> for GateDocument {
+    fn from(report: &GateReport) -> Self {
+        let result = match report.result {
+            GateResult::Passed => "passed",
+            GateResult::Failed { .. } => "failed",
+            GateResult::Incomplete { .. } => "incomplete",
+        };
+        Self { result: result.to_owned(), reasons: report.lines().cloned().collect() }
+    }
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -121,6 +146,9 @@ pub(crate) struct SbomSummary {
     /// The packages that were checked, for use as a baseline. Absent before release 0.20.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) packages: Option<Vec<String>>,
+    /// With `--dev`, the packages that are not only for development, for the same use.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) shipped: Option<Vec<String>>,
     /// The identities of the target's gaps, for the same use.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) gaps: Vec<String>,
@@ -158,6 +186,7 @@ impl ScanDocument {
                 generator: format!("{} {}", sbom.generator.name, sbom.generator.version),
                 package_count: sbom.packages.len(),
                 packages: None,
+                shipped: None,
                 gaps: Vec::new(),
                 projects: ProjectInventory::new(),
             },
@@ -175,6 +204,7 @@ impl ScanDocument {
             signatures: content.attestations.as_ref().map(Into::into),
             fix_plan: None,
             baseline: None,
+            gate: None,
         }
     }
 

@@ -1,13 +1,15 @@
 //! The gaps of a scan: those that depend on its flags, and those that its gate may pass with.
 
-use super::data::Query;
+use super::data::{Advisories, Query};
 use super::ignore::IgnoreFile;
 use super::target::Content;
 use kedge_artifact::advisory::FixState;
+use kedge_artifact::enrichment::KEV_MISSING;
 use kedge_artifact::extras::{State, analyzer};
 use kedge_artifact::finding::Matches;
 use kedge_artifact::not_checked::{NotChecked, not_checked};
 use kedge_artifact::problem::Problem;
+use kedge_assess::Rating;
 use kedge_catalogers::{DEVELOPMENT_NOT_READ, DEVELOPMENT_VERSION_NOT_EXACT, VERSION_NOT_EXACT};
 use kedge_feeds::dataset::Dataset;
 use kedge_policy::Evaluation;
@@ -63,11 +65,6 @@ impl Gaps {
         Self { all, each, of_policy }
     }
 
-    /// Returns the kinds of gap that have no excuse.
-    pub(super) fn open(&self) -> Vec<NotChecked> {
-        [not_checked(self.open_problems()), self.of_policy.clone()].concat()
-    }
-
     pub(super) fn open_problems(&self) -> impl Iterator<Item = &Problem> {
         self.each.iter().filter(|gap| gap.excuse.is_none()).map(|gap| &gap.problem)
     }
@@ -80,15 +77,27 @@ impl Gaps {
 }
 
 /// Returns the gaps that only matter with the given flags.
-pub(super) fn of_query(query: &Query<'_>, matches: &Matches, dataset: &Dataset) -> Vec<Problem> {
+pub(super) fn of_query(
+    query: &Query<'_>,
+    matches: &Matches,
+    advisories: &Advisories<'_>,
+) -> Vec<Problem> {
     let Query { args, content, .. } = *query;
-    let mut gaps = Vec::new();
+    let dataset = &*advisories.dataset;
+    let threshold = args.gate().threshold;
+
+    let mut gaps = Vec::from_iter(super::age::gap(query, advisories, matches));
     if query.criteria().reads_fix_states() {
         gaps.extend(fix_states_missing(matches, dataset));
     }
-    if args.fail_on_kev && dataset.kev_entries().is_empty() {
+    if threshold.needs_kev(matches.findings.iter().map(Rating::from))
+        && dataset.kev_entries().is_empty()
+    {
         let what = "CISA KEV data is missing (feed kev); download it with 'kedgectl db update'";
-        gaps.push(Problem::error("kev_data_missing", "", what));
+        gaps.push(Problem::error(KEV_MISSING, "", what));
+    }
+    if threshold.is_set() {
+        gaps.extend(content.sbom.nothing_to_check());
     }
     if args.fail_on_secrets {
         gaps.extend(secrets_not_searched(content));

@@ -7,12 +7,14 @@
 //! (`waivers`) move findings to the suppressed list. So does `changes`, for the findings that the
 //! `baseline` has too. `policy` evaluates the verdict, and `plan` computes the fix plan, with the base
 //! images from `bases`. `render`, `grouped`, `summary`, `document` and `reports` write the result.
+//! `gate` decides the exit status, and `age` checks how old the data is.
 //! `poms` and `build_tools` resolve projects without a lock file, and `trial` scans for `kedgectl fix`.
 //!
 //! A *gap* is something that could not be checked. A *CI gate* is a `--fail-on` flag. It does not
 //! pass while there is a gap, unless the user accepts the gap.
 
 mod accepted;
+mod age;
 mod arguments;
 mod baseline;
 mod bases;
@@ -59,15 +61,12 @@ pub(crate) use arguments::{ScanArgs, fix_state, severity};
 
 use crate::exit::{Exit, Failure};
 use crate::output::Spec;
-use crate::text;
 use crate::{Session, foreign, input};
 use baseline::{LocatedBaseline, ReadBaseline};
 use data::Advisories;
 use gaps::Gaps;
 use ignore::IgnoreFile;
 use kedge_artifact::finding::Matches;
-use kedge_artifact::time::Timestamp;
-use kedge_artifact::unidentified::Unidentified;
 use kedge_feeds::dataset::Dataset;
 use kedge_matcher::MatchOptions;
 use kedge_policy::{Evaluation, Policy, PolicyDocument};
@@ -78,18 +77,12 @@ use render::{Outcome, ScanFormat};
 use signatures::Signers;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
 use target::{Content, ResolvedTarget, TargetFlags};
 use waivers::ScanWaivers;
-
-/// Data older than this gets a warning: the largest feeds change daily.
-const STALE_AFTER: Duration = Duration::from_secs(5 * 86_400);
 
 /// A finished scan, before its result is written.
 struct Conclusion<'a> {
     outcome: Outcome<'a>,
-    /// The software that fails `--fail-on-unidentified`.
-    rejected: &'a [Unidentified<'a>],
     /// An error if the data is older than `--max-db-age`.
     age: Result<(), Failure>,
 }
@@ -107,10 +100,10 @@ pub(crate) async fn run(session: &Session, mut args: ScanArgs) -> Result<Exit, F
     }
 
     let scan = Scan { args: &args, policy: policy.as_ref(), located, baseline, original: None };
-    let finish = |Conclusion { outcome, rejected, age }: Conclusion<'_>| {
+    let finish = |Conclusion { outcome, age }: Conclusion<'_>| {
         write(session, &args.specs, &outcome)?;
         age?;
-        gate::apply(session, &args, &outcome, rejected)
+        gate::exit(session, &args, &outcome)
     };
     examine(session, scan, finish).await
 }
@@ -210,7 +203,7 @@ async fn examine<T>(
     let (advisories, mut matches) = data.find(session, &query).await?;
     super::db::warn_about_formats(session, advisories.dataset.manifest());
     statements.check_use(session, &mut matches);
-    let gaps = gaps::of_query(&query, &matches, &advisories.dataset);
+    let gaps = gaps::of_query(&query, &matches, &advisories);
     content.notes.extend(gaps);
 
     let query = data::Query {
@@ -235,6 +228,12 @@ async fn conclude<T>(
     finish: impl FnOnce(Conclusion<'_>) -> Result<T, Failure>,
 ) -> Result<T, Failure> {
     let data::Query { args, content, bases, options, ignored, policy, .. } = *query;
+    let age = age::check(
+        session,
+        age::oldest(&advisories, &matches, args.max_db_age),
+        args.max_db_age.is_some(),
+    );
+
     let published = policy::published(policy, &advisories.dataset, content)?;
     let subject = Subject::new(content, args.source_name.as_ref(), published.as_ref());
     let subject = subject.after(query.baseline);
@@ -256,7 +255,6 @@ async fn conclude<T>(
     waivers.check_use(session, content, &matches);
     waivers.suppress(&content.sbom, &mut matches);
     session.ui.finished("Findings", &counts(&matches));
-    let age = check_age(session, &matches, advisories.outdated_ratings, args.max_db_age);
 
     let evaluation = policy.map(|policy| subject.verdict(policy, &matches));
 
@@ -281,7 +279,18 @@ async fn conclude<T>(
 
     let named = baseline.as_ref().zip(baseline_name);
     let changes = named.map(|(baseline, name)| baseline.changes(name, content, &matches));
+    let results = gate::ScanResults {
+        query,
+        matches: &matches,
+        gaps: &gaps,
+        evaluation: evaluation.as_ref(),
+        rejected: &rejected,
+        has_baseline: changes.is_some(),
+    };
+    let gate = results.decide();
+
     let outcome = Outcome {
+        gate: gate.as_ref(),
         gaps: &gaps,
         changes: changes.as_ref(),
         content,
@@ -293,7 +302,7 @@ async fn conclude<T>(
         plan: plan.as_ref(),
         show_plan: args.wants_plan(),
     };
-    finish(Conclusion { outcome, rejected: &rejected, age })
+    finish(Conclusion { outcome, age })
 }
 
 /// Writes each output, and prints to standard error the parts of the result that no output shows.
@@ -424,33 +433,6 @@ fn counts(matches: &Matches) -> String {
     let fixable = matches.findings.iter().filter(|f| !f.fix.versions.is_empty()).count();
     let (found, suppressed) = (matches.findings.len(), matches.suppressed.len());
     format!("{found} found, {fixable} with a fix, {suppressed} suppressed")
-}
-
-/// Checks the age of the oldest data used, because a new generation may contain old feeds.
-fn check_age(
-    session: &Session,
-    matches: &Matches,
-    ratings: Option<Timestamp>,
-    max: Option<Duration>,
-) -> Result<(), Failure> {
-    let now = text::now();
-    let fetched = matches.coverage.iter().filter_map(|c| Some((c.fetched?, c.scope.as_str())));
-    let ratings = ratings.map(|time| (time, "NVD's ratings"));
-    let Some((oldest, scope)) = fetched.chain(ratings).min() else { return Ok(()) };
-    let age = Duration::from_millis(u64::try_from(now.0.saturating_sub(oldest.0)).unwrap_or(0));
-    let what = format!("the vulnerability data for {scope} was fetched {}", text::ago(oldest, now));
-    let hint = "kedgectl db update";
-    match max {
-        Some(max) if age > max => {
-            let failure = Failure::error(format!("{what}, which exceeds --max-db-age"));
-            Err(failure.code("database_stale").hint(hint))
-        }
-        None if age > STALE_AFTER => {
-            session.ui.warn(&format!("{what}; get newer data with '{hint}'"));
-            Ok(())
-        }
-        Some(_) | None => Ok(()),
-    }
 }
 
 /// Scans a target and evaluates it against a policy. If `tag` is set, the policy mapping is

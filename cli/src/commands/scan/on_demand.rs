@@ -14,6 +14,7 @@ use kedge_artifact::finding::{Finding, Matches};
 use kedge_artifact::problem::Problem;
 use kedge_artifact::sbom::Sbom;
 use kedge_artifact::time::Timestamp;
+use kedge_assess::Threshold;
 use kedge_feeds::dataset::Dataset;
 use kedge_feeds::source::GO_ADVISORIES;
 use kedge_fetch::OnDemand;
@@ -172,8 +173,7 @@ fn demand(query: &Query<'_>) -> Demand {
 /// Returns the age up to which NVD's data suffices, or `None` if newer data cannot change the exit code.
 fn nvd_age_max_ms(query: &Query<'_>, matches: &Matches) -> Option<i64> {
     let has_failed = || {
-        let gate = query.args.fail_on.zip(gated_findings(query, matches));
-        gate.is_some_and(|(least, findings)| findings.iter().any(|it| it.severity >= least))
+        gated_findings(query, matches).is_some_and(|all| all.iter().any(|it| is_severe(query, it)))
     };
     let of_gate = (demand(query).is_gated && !has_failed()).then_some(ON_DEMAND_INTERVAL_MS);
     let of_flag = query.args.max_db_age.and_then(|age| i64::try_from(age.as_millis()).ok());
@@ -246,8 +246,14 @@ fn needs_more_ratings(query: &Query<'_>, matches: &Matches) -> bool {
     }
     let Some(findings) = gated_findings(query, matches) else { return true };
 
-    let passes = |least| findings.iter().all(|finding| finding.severity < least);
-    query.args.fail_on.is_some_and(passes) && findings.iter().any(lacks_rating)
+    query.args.fail_on.is_some()
+        && !findings.iter().any(|finding| is_severe(query, finding))
+        && findings.iter().any(lacks_rating)
+}
+
+/// Returns true if the finding fails `--fail-on`.
+fn is_severe(query: &Query<'_>, finding: &Finding) -> bool {
+    Threshold { severity: query.args.fail_on, known_exploited: false }.blocks(finding)
 }
 
 /// Returns the findings that count for `--fail-on`, or `None` if the result needs all data even if

@@ -18,7 +18,7 @@ use kedge_artifact::sbom::Sbom;
 use kedge_artifact::unidentified::{Unidentified, UnidentifiedKind};
 use kedge_assess::Adjustments;
 use kedge_matcher::MatchOptions;
-use kedge_plan::{Asset, BaseCandidate, Checks, CurrentBase, PolicyCheck, Prediction, Threshold};
+use kedge_plan::{Asset, BaseCandidate, Checks, CurrentBase, PolicyCheck, Prediction};
 use kedge_policy::{Action, Evaluation, Policy};
 use std::borrow::Cow;
 
@@ -123,16 +123,17 @@ impl Planner<'_> {
 
         let asset = Asset { name, noun, sbom, matches, problems, base, candidates: &candidates };
         let secrets = args.fail_on_secrets.then(|| secrets(content)).flatten();
-        let threshold = Threshold {
-            severity: args.fail_on,
-            known_exploited: args.fail_on_kev,
-            secret_count: secrets.map_or(0, |found| found.len()),
-        };
+        let gate = args.gate();
         let accepts_gap = &|code: &str| {
-            UnidentifiedKind::of_code(code).is_none()
-                && (args.accepted.accepts(code) || gaps.excuses(code))
+            UnidentifiedKind::of_code(code).is_none() && (gate.accepts(code) || gaps.excuses(code))
         };
-        let checks = Checks { find: &find, policy, threshold, accepts_gap };
+        let checks = Checks {
+            find: &find,
+            policy,
+            threshold: gate.threshold,
+            secret_count: secrets.map_or(0, |found| found.len()),
+            accepts_gap,
+        };
         let mut plan = kedge_plan::plan(&asset, &checks);
         // Markdown output has only the plan, so the plan repeats this remark of the table.
         if let Some(count) = content.development_count().filter(|_| !args.dev) {
@@ -144,8 +145,7 @@ impl Planner<'_> {
 
     /// With `--fail-on-policy=warn`, a warning blocks, so the plan must remove it too.
     fn as_gated<'e>(&self, mut evaluation: Cow<'e, Evaluation>) -> Cow<'e, Evaluation> {
-        let least = self.args.fail_on_policy.as_deref().and_then(Action::parse);
-        if least == Some(Action::Warn) && evaluation.final_action != Action::Go {
+        if self.args.gate().policy == Some(Action::Warn) && evaluation.final_action != Action::Go {
             let evaluation = evaluation.to_mut();
             evaluation.final_action = Action::Stop;
             for finding in evaluation.findings.iter_mut().filter(|it| it.action == Action::Warn) {

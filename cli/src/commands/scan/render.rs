@@ -1,6 +1,6 @@
 //! Renders a scan result in each output format.
 
-use super::document::{Changes, ScanDocument, secrets};
+use super::document::{Changes, GateDocument, ScanDocument, secrets};
 use super::gaps::Gaps;
 use super::grouped::{self, Row};
 use super::subject::Copies;
@@ -116,6 +116,8 @@ pub(crate) struct Outcome<'a> {
     pub(crate) matches: &'a Matches,
     pub(crate) policy: Option<&'a Evaluation>,
     pub(crate) gaps: &'a Gaps,
+    /// `None` if the scan has no CI gate.
+    pub(crate) gate: Option<&'a reports::GateReport>,
     pub(crate) changes: Option<&'a Changes>,
     /// Number of development packages that were not checked, if any.
     pub(crate) development: Option<usize>,
@@ -169,6 +171,7 @@ impl Outcome<'_> {
             copies: copied.map(|finding| copies.others(finding)).collect(),
             gaps: &self.gaps.all,
             steps: self.plan.map_or(&[], |plan| &plan.steps),
+            gate: self.gate,
         }
     }
 
@@ -181,6 +184,7 @@ impl Outcome<'_> {
             ScanDocument::new(self.content, self.matches, self.policy.cloned(), &self.gaps.all);
         let sbom = &self.content.sbom;
         document.sbom.packages = Some(changes::inventory(sbom, self.has_development));
+        document.sbom.shipped = self.has_development.then(|| changes::inventory(sbom, false));
         document.sbom.projects = changes::project_inventory(sbom, self.has_development);
         document.sbom.gaps = gap_identity::all(self.content, self.matches, self.has_development);
 
@@ -188,6 +192,7 @@ impl Outcome<'_> {
             baseline: self.changes.cloned(),
             development_not_judged: self.development.unwrap_or(0),
             fix_plan: self.requested_plan().cloned(),
+            gate: self.gate.map(GateDocument::from),
             ..document
         }
     }
@@ -306,11 +311,12 @@ impl Outcome<'_> {
 
     fn markdown(&self) -> String {
         if let Some(plan) = self.requested_plan().filter(|_| self.changes.is_none()) {
-            return plan.markdown();
+            return plan.markdown() + &self.gate_markdown();
         }
 
         let title = plain(&self.content.name).replace('`', "'");
         let mut text = format!("## Scan of `{title}`\n\n");
+        text.push_str(self.gate_markdown().trim_start());
         if !self.matches.findings.is_empty() {
             text.push_str(&self.table(ScanFormat::Markdown).markdown());
             text.push('\n');
@@ -323,6 +329,17 @@ impl Outcome<'_> {
             self.requested_plan().filter(|plan| !plan.steps.is_empty()).map(FixPlan::markdown),
         );
         text
+    }
+
+    /// Returns why the gate did not pass, or nothing.
+    fn gate_markdown(&self) -> String {
+        let mut lines = self.gate.into_iter().flat_map(|gate| gate.lines());
+        let Some(explanation) = lines.next() else { return String::new() };
+
+        let escaped = |line: &String| escape_markdown(&plain(line));
+        let items: String = lines.map(|line| format!("- {}\n", escaped(line))).collect();
+        let end = if items.is_empty() { "" } else { "\n" };
+        format!("\n**{}**\n\n{items}{end}", escaped(explanation))
     }
 }
 

@@ -1,8 +1,9 @@
-//! Determines which projects ship a package. A finding is new in each project that starts to ship it.
+//! Determines which projects ship a package. A finding is new in each project that starts to ship it. Each
+//! member of a workspace counts as a project.
 
 use super::data::Query;
 use kedge_artifact::package::{Package, PackageId};
-use kedge_artifact::project::{Manifest, Project};
+use kedge_artifact::project::{Edge, Manifest, Project};
 use kedge_artifact::sbom::Sbom;
 use kedge_catalogers::development::is_development_file_name;
 use kedge_catalogers::evidence::{self, Role};
@@ -26,16 +27,20 @@ impl<'a> Shipping<'a> {
         }
 
         for project in &sbom.projects {
-            for node in project.nodes.iter().filter(|node| has_development || !node.development) {
+            let members = members_by_node(project, has_development);
+            let nodes = project.nodes.iter().zip(members);
+
+            for (node, members) in nodes.filter(|(node, _)| has_development || !node.development) {
                 if excused.contains(&project.path) {
                     shipping.excused.insert(&node.package);
-                } else {
-                    shipping
-                        .directories
-                        .entry(&node.package)
-                        .or_default()
-                        .insert(&project.directory);
+                    continue;
                 }
+
+                let directories = shipping.directories.entry(&node.package).or_default();
+                if members.is_empty() {
+                    directories.insert(&project.directory);
+                }
+                directories.extend(members);
             }
         }
         shipping
@@ -53,6 +58,43 @@ impl<'a> Shipping<'a> {
     pub(super) fn has_projects(&self) -> bool {
         self.directories.values().any(|directories| !directories.is_empty())
     }
+}
+
+/// Returns the directories of a project, which are several in a workspace.
+pub(super) fn directories_of(project: &Project) -> BTreeSet<&str> {
+    let members = project.manifests.iter().map(|manifest| member_directory(project, manifest));
+    members.chain([project.directory.as_str()]).collect()
+}
+
+/// Only a manifest below the project's directory is a member with a directory of its own.
+fn member_directory<'a>(project: &'a Project, manifest: &'a Manifest) -> &'a str {
+    let directory = manifest.path.rsplit_once('/').map_or("", |(directory, _)| directory);
+    let is_below =
+        directory.strip_prefix(&project.directory).is_some_and(|rest| rest.starts_with('/'));
+    let is_member = is_below && !manifest.name.is_empty();
+
+    if is_member { directory } else { &project.directory }
+}
+
+/// Returns, for each node of a project, the directories of the workspace members that need it.
+fn members_by_node(project: &Project, has_development: bool) -> Vec<Vec<&str>> {
+    let mut members = vec![Vec::new(); project.nodes.len()];
+
+    for manifest in &project.manifests {
+        let directory = member_directory(project, manifest);
+        let roots = manifest.direct.iter().filter(|direct| has_development || !direct.development);
+        let mut pending: Vec<usize> = roots.map(|direct| direct.edge.node_index()).collect();
+
+        while let Some(index) = pending.pop() {
+            if let Some(known) =
+                members.get_mut(index).filter(|known| known.last() != Some(&directory))
+            {
+                known.push(directory);
+                pending.extend(project.nodes[index].needs.iter().map(Edge::node_index));
+            }
+        }
+    }
+    members
 }
 
 /// For an SBOM without graphs, from another tool or an older release.

@@ -5,7 +5,8 @@ use super::document::Changes;
 use super::gaps::Gap;
 use super::grouped::{file_name, group_by};
 use super::render::{Outcome, totals};
-use crate::text::count;
+use crate::limits::LISTED_MAX;
+use crate::text::{count, listed};
 use kedge_artifact::advisory::SeverityRank;
 use kedge_artifact::finding::Suppressed;
 use kedge_artifact::unidentified::{Unidentified, UnidentifiedKind, unidentified};
@@ -15,11 +16,11 @@ use std::path::Path;
 
 /// Problem codes that are not gaps but are still shown.
 const REMARKS: [&str; 13] = [
+    kedge_source::OTHER_PLATFORMS,
     super::revision::IGNORED_BY_GIT,
     kedge_artifact::problem::EXECUTABLES_CUT,
     PATHS_EXCLUDED,
     kedge_layers::test_data::DEVELOPMENT_DIRECTORIES,
-    kedge_catalogers::REQUIREMENTS_INCOMPLETE,
     kedge_catalogers::LOCK_NOT_ENFORCED,
     kedge_matcher::JAVA_NOT_IDENTIFIED,
     kedge_sbom::MODULE_NOT_STATED,
@@ -29,9 +30,6 @@ const REMARKS: [&str; 13] = [
     GO_BY_VERSION,
     OS_BY_NVD,
 ];
-
-/// Maximum items in a list of places, causes or fixed findings. `--verbose` prints every gap.
-const LISTED_MAX: usize = 10;
 
 /// Why findings are suppressed, by rule. Other rules are shown by their code.
 const REASONS: [(&str, &str); 11] = [
@@ -48,20 +46,12 @@ const REASONS: [(&str, &str); 11] = [
     ("vex_fixed", "fixed according to VEX"),
 ];
 
-fn listed(items: Vec<String>) -> String {
-    let shown = items[..items.len().min(LISTED_MAX)].join(", ");
-    match items.len().saturating_sub(LISTED_MAX) {
-        0 => shown,
-        more => format!("{shown} and {more} more"),
-    }
-}
-
-pub(super) fn unidentified_names(items: &[Unidentified<'_>]) -> String {
+pub(super) fn unidentified_names(items: &[Unidentified<'_>]) -> Vec<String> {
     let name = |item: &Unidentified<'_>| match item.kind {
         UnidentifiedKind::EntryPoint => format!("{} (entry point)", item.name),
         UnidentifiedKind::Executable | UnidentifiedKind::Package => item.name.to_owned(),
     };
-    listed(items.iter().map(name).collect())
+    items.iter().map(name).collect()
 }
 
 impl Outcome<'_> {
@@ -117,7 +107,7 @@ impl Outcome<'_> {
         let texts = files.iter().map(|(file, findings)| format!("{file} ({})", findings.len()));
 
         (self.content.kind == "directory" && !files.is_empty())
-            .then(|| format!("findings by file: {}", listed(texts.collect())))
+            .then(|| format!("findings by file: {}", listed(&Vec::from_iter(texts))))
     }
 
     fn changes(&self) -> Vec<String> {
@@ -135,7 +125,7 @@ impl Outcome<'_> {
             let id = finding.cve.as_ref().unwrap_or(&finding.vulnerability);
             format!("{id} in {}", finding.package.name)
         });
-        let fixed = listed(fixed.collect());
+        let fixed = listed(&Vec::from_iter(fixed));
         lines.extend((!fixed.is_empty()).then(|| format!("fixed: {fixed}")));
 
         lines.extend(changes.ignored.iter().map(|ignored| {
@@ -181,7 +171,7 @@ impl Outcome<'_> {
             let reason = REASONS.iter().find(|it| it.0 == *rule).map(|it| it.1.to_owned());
             format!("{} {}", findings.len(), reason.unwrap_or_else(|| format!("by rule {rule}")))
         });
-        let reasons = listed(reasons.collect());
+        let reasons = listed(&Vec::from_iter(reasons));
         (total > 0).then(|| format!("{total} suppressed (--show-suppressed lists them): {reasons}"))
     }
 
@@ -195,7 +185,7 @@ impl Outcome<'_> {
             } else {
                 count(items.len(), "executable") + " that no package accounts for"
             };
-            format!("UNIDENTIFIED: {subject}: {}", unidentified_names(&items))
+            format!("UNIDENTIFIED: {subject}: {}", listed(&unidentified_names(&items)))
         });
         lines.collect()
     }
@@ -226,7 +216,8 @@ impl Outcome<'_> {
 fn gap_line(gaps: &[&Gap]) -> String {
     let Gap { problem, excuse } = gaps[0];
     let places = gaps.iter().map(|gap| gap.problem.place.clone());
-    let places = listed(places.filter(|place| !problem.message.contains(place.as_str())).collect());
+    let places =
+        listed(&Vec::from_iter(places.filter(|place| !problem.message.contains(place.as_str()))));
 
     let places = if places.is_empty() { places } else { places + ": " };
     let excuse = excuse.as_ref().map(|text| format!("; {text}")).unwrap_or_default();

@@ -8,6 +8,7 @@ use kedge_api::kedge::fix_plan::FixPlan;
 use kedge_artifact::finding::Finding;
 use kedge_artifact::problem::Problem;
 use kedge_artifact::sbom::Sbom;
+use kedge_assess::GateResult;
 use kedge_policy::{Action, Policy};
 use kedge_source::TargetSpec;
 use std::collections::BTreeMap;
@@ -25,6 +26,8 @@ pub(crate) struct Trial {
     pub(crate) sbom: Sbom,
     pub(crate) findings: Vec<Finding>,
     pub(crate) plan: FixPlan,
+    /// `None` without a gate.
+    pub(crate) gate: Option<GateResult>,
     /// How often each cause fails the gate, by its description.
     pub(crate) blockers: BTreeMap<String, usize>,
     pub(crate) gaps: Vec<Problem>,
@@ -55,6 +58,11 @@ impl Scanner {
 
         let policy = prepare(session, &mut args).await?;
         args.fix_plan = true;
+
+        // A policy is always enforced, because the plan removes what it stops.
+        if policy.is_some() {
+            args.fail_on_policy.get_or_insert_with(|| Action::Stop.as_str().to_owned());
+        }
         Ok(Self { args, policy, directory })
     }
 
@@ -79,6 +87,7 @@ impl Scanner {
                 sbom: outcome.content.sbom.clone(),
                 findings: outcome.matches.findings.clone(),
                 plan: outcome.plan.cloned().unwrap_or_default(),
+                gate: outcome.gate.map(|report| report.result.clone()),
                 blockers: self.blockers(&conclusion),
                 gaps: gaps.collect(),
                 has_development: outcome.has_development,
@@ -89,16 +98,12 @@ impl Scanner {
     }
 
     fn blockers(&self, Conclusion { outcome, .. }: &Conclusion<'_>) -> BTreeMap<String, usize> {
-        let args = &self.args;
-        let blocks = |finding: &&Finding| {
-            args.fail_on.is_some_and(|least| finding.severity >= least)
-                || args.fail_on_kev && finding.kev.is_some()
-        };
-        let findings = outcome.matches.findings.iter().filter(blocks);
+        let gate = self.args.gate();
+        let findings = outcome.matches.findings.iter().filter(|it| gate.threshold.blocks(*it));
         let findings = findings.map(|it| format!("{} in {}", it.display_id(), it.package_name));
 
         // The trigger ID of a rule about anything else changes with a package's version.
-        let least = args.fail_on_policy.as_deref().and_then(Action::parse).unwrap_or(Action::Stop);
+        let least = gate.policy.unwrap_or(Action::Stop);
         let results =
             outcome.policy.iter().flat_map(|it| &it.findings).filter(|it| it.action >= least);
         let results = results.map(|result| match result.trigger_id.split_once('+') {

@@ -162,7 +162,7 @@ pub(super) fn translate(args: &mut ScanArgs) -> Result<(), Failure> {
             .hint("add CRITICAL to the list"));
     }
     match args.trivy.exit_code {
-        Some(0) if has_vulnerability_gate || args.has_content_gate() => {
+        Some(0) if args.gate().is_set() => {
             return Err(Failure::usage("--exit-code 0 would disable the CI gate")
                 .hint("remove --exit-code or the gate"));
         }

@@ -72,7 +72,7 @@ impl ScanWaivers<'_> {
         } else if args.ignore_states.contains(&finding.fix.state) {
             let state = fix_word(finding.fix.state).replace('_', "-");
             Some(("ignored_state", format!("--ignore-states {state}")))
-        } else if args.hides(finding.severity) {
+        } else if args.hides(finding.ranked_severity()) {
             let names: Vec<String> = args.severity.iter().map(ToString::to_string).collect();
             Some(("severity", format!("--severity {}", names.join(","))))
         } else if args.only_fixed && finding.fix.state != FixState::Fixed {

@@ -1,11 +1,12 @@
 //! `source check`.
 
 use super::id;
-use crate::commands::image::verdict::{columns, incomplete, warn_about_problems};
+use crate::commands::image::verdict::{columns, evidence, incomplete, warn_about_problems};
 use crate::commands::scan::render::action_cell;
 use crate::commands::{fix_plan, policy};
 use crate::exit::{Exit, Failure};
-use crate::not_checked::{AllowedGaps, from_api};
+use crate::gate::{self, AllowedGaps};
+use crate::not_checked::from_api;
 use crate::output::list::{ListOutput, column, whole, wide, wraps};
 use crate::{Session, text};
 use clap::Args;
@@ -92,7 +93,7 @@ async fn check(session: &Session, client: &Client, args: &CheckArgs) -> Result<E
         fix_plan::suggest(session, &command, client.call(GetSourceFixPlan { source_id, query }))
             .await;
     }
-    args.accepted.gate(args.gate, evaluation.status, &gaps)
+    gate::exit(&args.accepted.policy_gate(args.gate)?.decide(&[evidence(evaluation.status, gaps)]))
 }
 
 async fn history(session: &Session, client: &Client, args: &CheckArgs) -> Result<(), Failure> {

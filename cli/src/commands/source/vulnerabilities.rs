@@ -57,5 +57,5 @@ pub(super) async fn run(
         accepted_count: response.kedge_accepted_count,
         hidden: response.kedge_hidden.unwrap_or_default(),
     };
-    flags.show(session, client, listing, &ignore_files).await
+    flags.show(session, client, listing, Vec::new(), &ignore_files).await
 }

@@ -26,6 +26,9 @@ use serde_json::Value;
 #[cfg(test)]
 use utoipa::{IntoParams, ToSchema};
 
+/// The audit annotation of a response that a node gave without a quorum.
+pub const NO_QUORUM_ANNOTATION: &str = "no-quorum";
+
 operations! {
     ApiFamily::Kedge;
 

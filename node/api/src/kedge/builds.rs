@@ -51,7 +51,7 @@ pub struct BuildSettings {
     /// before cluster version 23.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retire_inactive: Option<bool>,
-    /// Repositories that keep a line for each minor version, with or without their host. `*` matches
+    /// Repositories whose newest build of each minor version never becomes inactive, with or without their host. `*` matches
     /// any text.
     #[serde(default)]
     pub minor_lines: Vec<String>,

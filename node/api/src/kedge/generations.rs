@@ -107,8 +107,11 @@ pub struct FeedAge {
     pub scope: String,
     /// Time at which the data was last known to be current.
     pub fetched: Timestamp,
-    /// Whether the data is more than three days old.
+    /// Whether the data is more than three days old, or past half of its allowed age.
     pub is_stale: bool,
+    /// Time from which the data is a gap in the gates that need it. Omitted if it does not expire.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expires_at: Option<Timestamp>,
 }
 
 /// A hold that prevents newer generations from being activated after a rollback.

@@ -2,6 +2,7 @@
 
 use crate::anchore::images::{AnalysisStatus, AnchoreImage, VerdictAction};
 use crate::anchore::search::LookedAt;
+use crate::kedge::findings::NotChecked;
 use crate::query::{flag, list};
 use crate::routes::Access::InAccount;
 use crate::routes::ApiFamily;
@@ -16,6 +17,42 @@ operations! {
     /// Search images with filtering, sorting and pagination
     SearchImages: GET "/kedge/v1/images", InAccount(Permission::ListImages),
         query: SearchImagesQuery => ImagePage;
+
+    /// List the images that a pull of one of an image's tags can get now
+    ListTagImages: GET "/kedge/v1/images/{image_digest}/tag-images", InAccount(Permission::GetImage),
+        path(image_digest: String), query: TagImagesQuery => TagImageList;
+}
+
+/// Query of `GET /kedge/v1/images/{image_digest}/tag-images`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
+#[serde(deny_unknown_fields)]
+pub struct TagImagesQuery {
+    /// A tag of the image: `registry/repository:tag`.
+    pub tag: String,
+}
+
+/// The images that admission would check for a tag.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
+pub struct TagImageList {
+    /// One image for each platform. The requested image is alone if it was imported, or if the registry
+    /// cannot resolve the tag.
+    pub images: Vec<TagImage>,
+    /// Has a gap if the registry did not respond.
+    pub not_checked: Vec<NotChecked>,
+}
+
+/// An image of a tag.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
+pub struct TagImage {
+    /// Digest of the manifest.
+    pub digest: String,
+    /// Such as `linux/arm64`.
+    pub platform: String,
+    /// Whether the account has an analysis of the image.
+    pub is_analyzed: bool,
 }
 
 /// Sort order of images.

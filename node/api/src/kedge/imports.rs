@@ -3,6 +3,7 @@
 use crate::anchore::images::AnchoreImage;
 use crate::anchore::imports::SourceImportMetadata;
 use crate::anchore::sources::SourceManifest;
+use crate::query::flag;
 use crate::routes::Access::{InAccount, InSystem};
 use crate::routes::{ApiFamily, Body, Repeat, Timeout};
 use kedge_artifact::time::Timestamp;
@@ -10,7 +11,7 @@ use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 #[cfg(test)]
-use utoipa::ToSchema;
+use utoipa::{IntoParams, ToSchema};
 
 pub use kedge_model::limits::{ANNOTATION_BYTES_MAX, ANNOTATIONS_BYTES_MAX, ANNOTATIONS_MAX};
 
@@ -24,13 +25,23 @@ operations! {
 
     /// Import a source repository with its SBOM and VEX document
     ImportSource: POST "/kedge/v1/imports/sources", InAccount(Permission::ImportSource),
-        raw_body(Body::Parts, SourceImportParts) => SourceManifest,
+        query: ImportSourceQuery, raw_body(Body::Parts, SourceImportParts) => SourceManifest,
         .repeat(Repeat::Idempotent).timeout(Timeout::Transfer);
 
     /// Set the dates and authors that an image or a source had in another system
     ImportHistory: POST "/kedge/v1/imports/history", InSystem(Permission::UpdateSystemConfig),
         body: HistoryRequest,
         .repeat(Repeat::Idempotent).status(204);
+}
+
+/// Query of `POST /kedge/v1/imports/sources`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(IntoParams))]
+#[serde(deny_unknown_fields)]
+pub struct ImportSourceQuery {
+    /// Replace a stored SBOM even if the new one lacks some of its packages. Without this, the status is 409.
+    #[serde(default, deserialize_with = "flag")]
+    pub force: Option<bool>,
 }
 
 /// An earlier time stands for an unknown one, and would make every finding overdue.

@@ -90,7 +90,7 @@ pub struct TagSelection {
 pub struct WatchRequest {
     /// Repository, including the registry, such as `docker.io/library/alpine`.
     pub repository: String,
-    /// Analyze tags again when they are updated.
+    /// Analyze tags again when they are updated. A new watch does by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub follow_tags: Option<bool>,
     /// Skip the tags that already exist.

@@ -47,9 +47,6 @@ pub struct RetentionPreview {
     /// Number of further objects that are kept, because they are supported versions or belong to one.
     #[serde(default)]
     pub in_use_count: u64,
-    /// Number of versions to delete that are supported by default. Their images stop being in use.
-    #[serde(default)]
-    pub supported_count: u64,
 }
 
 /// An object that is beyond its retention.

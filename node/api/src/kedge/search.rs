@@ -43,7 +43,7 @@ pub struct QueryByVulnerabilityQuery {
     pub affected_package: Option<String>,
     /// Minimum severity.
     pub severity: Option<String>,
-    /// Omit vulnerabilities that the vendor will not fix (default: true).
+    /// Omit vulnerabilities that the vendor will not fix (default: false).
     #[serde(default, deserialize_with = "flag")]
     pub vendor_only: Option<bool>,
     /// Filter by the active policy's latest verdict.

@@ -2,7 +2,7 @@
 
 use crate::Context;
 use crate::error::AppError;
-use crate::findings::policies::document_bytes;
+use crate::findings::policies::default;
 use crate::handler::Handlers;
 use crate::identity::{Identity, Need};
 use kedge_api::anchore::accounts::{
@@ -13,11 +13,10 @@ use kedge_api::anchore::accounts::{
 use kedge_api::names::{check_account_name, check_email};
 use kedge_cluster::Handle;
 use kedge_model::account as model;
-use kedge_model::command::{self, Command, PolicySeed, Response};
+use kedge_model::command::{self, Command, Response};
 use kedge_model::permission::Permission;
 use kedge_model::rejection::{Rejection, RejectionCode};
 use kedge_model::tokens::AccountName;
-use kedge_policy::default::default_policy;
 use kedge_state::account;
 
 pub(crate) fn handlers() -> Handlers<Operations> {
@@ -64,7 +63,7 @@ async fn create_account(
     let name = AccountName(name);
     let create = command::CreateAccount {
         data_key: new_data_key(cx, &name)?,
-        policy: default_policy_seed(cx).await?,
+        policy: default::seed(cx.handle()).await?,
         email: email.unwrap_or_default(),
         name,
     };
@@ -159,17 +158,6 @@ fn new_data_key(cx: &Context, account: &AccountName) -> Result<Vec<u8>, AppError
         .vault()
         .new_account_key(account)
         .map_err(|error| AppError::internal(error.to_string()))
-}
-
-async fn default_policy_seed(cx: &Context) -> Result<PolicySeed, AppError> {
-    let document = default_policy();
-    let bytes = document_bytes(&document)?;
-    Ok(PolicySeed {
-        id: document.id,
-        name: document.name,
-        description: document.description.unwrap_or_default(),
-        document: cx.system().put_blob(bytes).await?,
-    })
 }
 
 const fn state_to_api(state: model::AccountState) -> AccountState {

@@ -3,14 +3,12 @@
 use crate::access::passwords::{check_password, hash_password};
 use crate::blocking;
 use crate::error::AppError;
-use crate::findings::policies::document_bytes;
+use crate::findings::policies::default;
 use kedge_actors::runtime::vault::Vault;
-use kedge_artifact::digest::Digest;
 use kedge_cluster::Handle;
 use kedge_model::account::User;
-use kedge_model::command::{Bootstrap, Command, PolicySeed};
+use kedge_model::command::{Bootstrap, Command};
 use kedge_model::tokens::{AccountName, Caller};
-use kedge_policy::default::default_policy;
 use kedge_state::{account, user};
 
 /// The first user's name.
@@ -66,25 +64,11 @@ pub async fn bootstrap(
         data_key: vault
             .new_account_key(AccountName::admin())
             .map_err(|error| AppError::internal(error.to_string()))?,
-        policy: default_seed(handle).await?,
+        policy: default::first_seed(handle).await?,
     };
     let caller = Caller::Node(handle.identity().node);
     handle.propose(caller, Command::Bootstrap(Box::new(bootstrap))).await?;
     Ok(generated)
-}
-
-/// Stores the default policy's document as a blob, and returns a seed that refers to it.
-async fn default_seed(handle: &Handle) -> Result<PolicySeed, AppError> {
-    let document = default_policy();
-    let bytes = document_bytes(&document)?;
-    let stored = handle.put_blob(bytes).await;
-    let blob = stored.map_err(|error| AppError::internal(error.to_string()))?;
-    Ok(PolicySeed {
-        id: document.id,
-        name: document.name,
-        description: document.description.unwrap_or_default(),
-        document: Digest::from_bytes(*blob.as_bytes()),
-    })
 }
 
 /// Sets and returns a new random password for a user, on a node that is not serving requests.

@@ -46,6 +46,7 @@ const READS: &[&str] = &[
     "/kedge/v1/images/{image_digest}/findings",
     "/kedge/v1/images/{image_digest}/fix-plan",
     "/kedge/v1/images/{image_digest}/signatures",
+    "/kedge/v1/images/{image_digest}/tag-images",
     "/v2/images/{image_digest}",
     "/v2/images/{image_digest}/check",
     "/v2/images/{image_digest}/content",

@@ -273,9 +273,9 @@ fn explain_tag(reason: KeepReason, tag: &str) -> String {
         }
         KeepReason::Moved => format!("the tag {tag} moves between builds, and points to this one"),
         KeepReason::Newest => format!("no analyzed build replaces the tag {tag}"),
-        KeepReason::NewestOfMinor => format!(
-            "this repository maintains several minor versions, and {tag} is the newest of one"
-        ),
+        KeepReason::NewestOfMinor => {
+            format!("{tag} is the newest build of its minor version, which may still be in use")
+        }
         KeepReason::InDoubt => {
             format!("tags, build times and analyses do not agree that another build replaces {tag}")
         }

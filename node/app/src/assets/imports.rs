@@ -8,6 +8,7 @@
 pub(crate) mod anchore;
 mod history;
 pub(crate) mod kedge;
+mod replacement;
 pub(crate) mod scans;
 mod searches;
 
@@ -257,6 +258,7 @@ async fn put_image(
         .ok_or_else(|| AppError::invalid("tags: an image requires at least one tag"))
 }
 
+/// Unless `force` is set, refuses to replace an SBOM with one that lacks some of its packages.
 async fn put_source(
     cx: &Context,
     caller: &Identity,
@@ -264,17 +266,32 @@ async fn put_source(
     sbom: Sbom,
     import: Option<String>,
     vex: Option<PutVex>,
+    force: bool,
 ) -> Result<Source, AppError> {
     let NewSource { name, build } = new;
-    let (host, path) = (name.host.clone(), name.repository.clone());
-    let repository = Some(Repository { account: caller.account.clone(), host, path });
-    let attachments = ImportAttachments { repository, ..ImportAttachments::default() };
-    let StoredImport { result, .. } = cx.system().imports().store(sbom, attachments).await?;
     let account = caller.account.clone();
-    let change = SourceImport { account, name, result, build, import, vex };
-    match cx.change(caller.caller(), source::Change::Put(Box::new(change))).await? {
+    let packages = replacement::releases(&sbom);
+
+    let repository = Repository {
+        account: account.clone(),
+        host: name.host.clone(),
+        path: name.repository.clone(),
+    };
+    let attachments =
+        ImportAttachments { repository: Some(repository), ..ImportAttachments::default() };
+    let StoredImport { result, .. } = cx.system().imports().store(sbom, attachments).await?;
+    let upload = Box::new(SourceImport { account, name, result, build, import, vex });
+
+    let change = if force {
+        source::Change::Put(upload)
+    } else {
+        replacement::checked(cx, upload, &packages).await?
+    };
+    match cx.change(caller.caller(), change).await? {
         source::Answer::Source(source) => Ok(*source),
-        source::Answer::Done => Err(AppError::unexpected("a source repository")),
+        source::Answer::Done => {
+            Err(replacement::conflict("another SBOM was uploaded under this name at the same time"))
+        }
     }
 }
 

@@ -45,6 +45,8 @@ pub(super) struct WatchUpdate {
     pub repository: String,
     /// Analyze a tag again when it moves to another image.
     pub follows_tags: Option<bool>,
+    /// The value of `follows_tags` in a new watch. Anchore's API has another default than kedge's.
+    pub follows_by_default: bool,
     /// Skip the tags that the repository already has.
     pub exclude_existing: Option<bool>,
     pub choice: Option<TagChoice>,
@@ -146,6 +148,7 @@ async fn watch_repository(
     let update = WatchUpdate {
         repository,
         follows_tags: follow_tags,
+        follows_by_default: true,
         exclude_existing: exclude_existing_tags,
         choice,
         platforms,
@@ -236,7 +239,9 @@ fn merge_watch(
     let place = parse_key(kind, &update.repository)?;
     let stored =
         cx.handle().read(|view| subscription::of_place(view, &caller.account, kind, &place))?;
-    let mut watch = stored.as_ref().and_then(|stored| stored.watch.clone()).unwrap_or_default();
+
+    let new = || Watch { follows_tags: update.follows_by_default, ..Watch::default() };
+    let mut watch = stored.as_ref().and_then(|stored| stored.watch.clone()).unwrap_or_else(new);
     if let Some(follows_tags) = update.follows_tags {
         watch.follows_tags = follows_tags;
     }

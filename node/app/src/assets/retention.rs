@@ -55,7 +55,6 @@ async fn preview_lifecycle_retention(
             archives.beyond_retention(&account.name, to_settings(body), cx.now()).await?;
         preview.total += selected.objects.len() as u64;
         preview.in_use_count += selected.in_use_count;
-        preview.supported_count += selected.supported_count;
 
         let room = RETENTION_PREVIEW_MAX - preview.objects.len();
         for (object, name) in selected.objects.into_iter().take(room) {

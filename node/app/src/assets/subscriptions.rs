@@ -326,6 +326,7 @@ async fn add_repository(
     let update = WatchUpdate {
         repository,
         follows_tags: auto_subscribe,
+        follows_by_default: false,
         exclude_existing: exclude_existing_tags,
         choice: None,
         platforms: None,

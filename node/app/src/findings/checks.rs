@@ -4,8 +4,8 @@
 //! contains the handler and the response conversions, which scans and sources share.
 
 pub(crate) mod anchore;
-pub(crate) mod required_feeds;
 pub(crate) mod stale_feeds;
+pub(crate) mod status;
 
 use crate::Context;
 use crate::assets::images;
@@ -23,6 +23,7 @@ use kedge_model::image::Image;
 use kedge_model::permission::Permission;
 use kedge_policy::evaluation::EvaluationProblem;
 use kedge_state::policy;
+use stale_feeds::{OldData, Spared};
 
 /// An evaluation with its reasons and the policy document that was applied.
 pub(crate) type Verdict = kedge_actors::checks::evaluator::Verdict;
@@ -46,6 +47,7 @@ pub(crate) struct CheckInput {
     pub interactive: bool,
     /// Digest of a base image to compare with, or `auto`.
     pub base: Option<String>,
+    pub spared: Spared,
 }
 
 /// Evaluations of an image, newest first.
@@ -183,7 +185,7 @@ pub(crate) async fn check_image(
     let warning = failed_lookup(cx, &image)?
         .map(|it| EvaluationProblem::warn("AttachmentLookupWarning", it.message));
     current.detail.problems.extend(warning);
-    current.detail.problems.extend(stale_feeds::warning(cx, &image).await?);
+    OldData::read(cx, &image, &current.policy, input.spared).await?.add_to(&mut current.detail);
 
     let evaluations = match input.history && !input.interactive {
         true => evaluator.history(current, memory).await?,

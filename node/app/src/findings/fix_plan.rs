@@ -258,6 +258,7 @@ fn compute(
         find: &|sbom| predictor.find(sbom),
         policy,
         threshold: Threshold::default(),
+        secret_count: 0,
         accepts_gap: &|_| false,
     };
 

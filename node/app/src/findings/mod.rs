@@ -45,6 +45,7 @@ pub(crate) struct State {
 
 pub(crate) fn start(cx: &Context) {
     fixes::start(cx);
+    policies::default::start(cx);
     upkeep::start(cx);
 }
 

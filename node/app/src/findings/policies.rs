@@ -8,6 +8,7 @@
 //! `preview` and `versions`.
 
 pub(crate) mod anchore;
+pub(crate) mod default;
 pub(crate) mod kedge;
 mod preview;
 mod versions;
@@ -37,7 +38,7 @@ pub(super) fn policy_not_found(text: &str) -> AppError {
 }
 
 /// Serializes a document in the form in which it is stored.
-pub(crate) fn document_bytes(document: &PolicyDocument) -> Result<Vec<u8>, AppError> {
+fn document_bytes(document: &PolicyDocument) -> Result<Vec<u8>, AppError> {
     serde_json::to_vec(document)
         .map_err(|error| AppError::internal(format!("policy document: {error}")))
 }
@@ -216,6 +217,9 @@ mod tests {
     #[test]
     fn rejects_documents_that_need_a_newer_cluster_version() {
         let mut document = kedge_policy::default::default_policy();
+        assert!(check_cluster_version(&document, 27).is_err());
+
+        document.rule_sets.clear();
         assert!(check_cluster_version(&document, 7).is_ok());
         document.sbom_mappings.push(Value::Null);
         let error = check_cluster_version(&document, 7).unwrap_err();

@@ -222,9 +222,10 @@ pub(crate) async fn vulnerabilities(
     };
     let selection = selection.clone();
     let stale_feed = cx.system().evaluator().stale_feed(&image).await?;
+    let expired = super::checks::stale_feeds::gaps(cx, stale_feed.as_ref());
     crate::blocking(move || {
         let chosen = select_findings(&image, &matches, &base, &selection);
-        let not_checked = not_checked(&matches.gaps(&sbom));
+        let not_checked = [not_checked(&matches.gaps(&sbom)), expired].concat();
         Report { image, matches, chosen, base_digest, base_problem, not_checked, stale_feed }
     })
     .await

@@ -40,8 +40,8 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use http::header::{AUTHORIZATION, CONTENT_LENGTH};
 use kedge_api::kedge::admission::{
-    Operations, ParsedReview, PinAdmission, ReviewAdmission, ReviewQuery, WebhookAddress,
-    parse_review,
+    NO_QUORUM_ANNOTATION, Operations, ParsedReview, PinAdmission, ReviewAdmission, ReviewQuery,
+    WebhookAddress, parse_review,
 };
 use kedge_model::account::AccountState;
 use kedge_model::admission::{Outcome, Webhook};
@@ -159,7 +159,7 @@ async fn handle_review(
     is_pinning: bool,
 ) -> Result<Value, AppError> {
     // The API server keeps its connections to a pod that has left the Service.
-    if probes::is_isolated(cx) {
+    if !probes::may_admit(cx) {
         return Err(AppError::Outage(Box::new(Outage::isolated())));
     }
 
@@ -212,6 +212,9 @@ async fn handle_review(
             if result.outcome == Outcome::Block {
                 status.insert("reason".to_owned(), result.reason.into());
             }
+            if result.lacks_quorum {
+                status.insert("auditAnnotations".to_owned(), json!({NO_QUORUM_ANNOTATION: "true"}));
+            }
             let version = &body["apiVersion"];
             Ok(json!({"apiVersion": version, "kind": kind, "status": status}))
         }
@@ -245,7 +248,8 @@ fn image_review(spec: &Value) -> Review {
 }
 
 fn admission_response(uid: &str, result: ReviewResult) -> Value {
-    let ReviewResult { outcome, reason, warnings, digests, replacements, would_pin } = result;
+    let ReviewResult { outcome, reason, warnings, digests, replacements, would_pin, lacks_quorum } =
+        result;
     let is_allowed = outcome < Outcome::Block;
     let mut response = json!({"uid": uid, "allowed": is_allowed});
     if !is_allowed {
@@ -264,6 +268,9 @@ fn admission_response(uid: &str, result: ReviewResult) -> Value {
     if !would_pin.is_empty() {
         let images: Vec<String> = would_pin.into_iter().take(WARNINGS_MAX).collect();
         annotations.insert("would-pin".to_owned(), images.join(" ").into());
+    }
+    if lacks_quorum {
+        annotations.insert(NO_QUORUM_ANNOTATION.to_owned(), "true".into());
     }
     if !annotations.is_empty() {
         response["auditAnnotations"] = annotations.into();
@@ -300,6 +307,7 @@ mod tests {
             digests: Vec::new(),
             replacements: vec![("/spec/containers/0/image".to_owned(), "b@x".to_owned())],
             would_pin: vec!["c@y".to_owned()],
+            lacks_quorum: false,
         };
         let blocked = admission_response("7", result(Outcome::Block));
         assert_eq!((&blocked["uid"], &blocked["allowed"]), (&json!("7"), &json!(false)));

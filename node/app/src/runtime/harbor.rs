@@ -26,6 +26,7 @@ use crate::assets::images::is_single_manifest;
 use crate::assets::images::submission;
 use crate::error::AppError;
 use crate::findings::checks;
+use crate::findings::checks::stale_feeds::{self, Spared};
 use crate::findings::checks::{CheckInput, MemoryBudget};
 use crate::findings::vulnerabilities;
 use crate::identity::Identity;
@@ -294,7 +295,7 @@ async fn build_image_report(
     let mut rating = match harbor.severities {
         Severities::Advisories => rating::by_advisories(&matches.findings),
         Severities::Policy => {
-            let input = CheckInput { tag, ..CheckInput::default() };
+            let input = CheckInput { tag, spared: Spared::AddedInTime, ..CheckInput::default() };
             let checked = checks::check_image(cx, caller, &digest, &input, memory).await?;
             let verdict = checked.evaluations.into_iter().next();
             let verdict = verdict.ok_or_else(|| AppError::unexpected("a verdict"))?;
@@ -305,7 +306,10 @@ async fn build_image_report(
     if harbor.hide_wont_fix {
         rating::hide_wont_fix(&mut rating, &matches.findings);
     }
-    let gaps = not_checked(matches.problems.iter().chain(&inventory.sbom.problems));
+
+    let age = cx.system().evaluator().stale_feed(image).await?;
+    let mut gaps = not_checked(matches.problems.iter().chain(&inventory.sbom.problems));
+    gaps.extend(stale_feeds::gaps(cx, age.as_ref()));
     Ok(ImageReport { matches, not_checked: gaps, rating })
 }
 

@@ -23,10 +23,9 @@ use crate::system::warnings;
 use crate::system::warnings::Warnings;
 use kedge_actors::backups::BackupStatus;
 use kedge_actors::disk_growth::DiskGrowth;
-use kedge_actors::feeds::age::FeedAge;
+use kedge_actors::feeds::age::{FEED_STALE_MS, FeedAge};
 use kedge_actors::feeds::driver::FeedDriver;
 use kedge_actors::feeds::statements::FeedStatements;
-use kedge_actors::limits::FEED_STALE_MS;
 use kedge_actors::runtime::fault::is_outage;
 use kedge_api::kedge::actors::Actor;
 use kedge_artifact::time::{DAY_MS, Timestamp};
@@ -267,9 +266,11 @@ fn feeds(facts: &Facts, report: Report<'_>) {
     }
 
     match &facts.oldest_feed {
-        Ok(Some(FeedAge { feed, scope, fetched, is_stale: true })) => {
+        Ok(Some(FeedAge { feed, scope, fetched, is_stale: true, expires_at })) => {
             let days = facts.now.days_since(*fetched);
-            let text = format!("vulnerability data for {scope} is {days} days old (feed {feed})");
+            let mut text =
+                format!("vulnerability data for {scope} is {days} days old (feed {feed})");
+            text.extend(expires_at.map(|at| format!(", and is a gap in gates from {at}")));
             report(Level::Warn, text, offline);
         }
         Ok(_) => {}
@@ -560,7 +561,7 @@ mod tests {
             "no vulnerability data",
         );
         let (feed, scope, fetched) = ("osv".to_owned(), "npm".to_owned(), Timestamp(90 * DAY_MS));
-        let stale = Ok(Some(FeedAge { feed, scope, fetched, is_stale: true }));
+        let stale = Ok(Some(FeedAge { feed, scope, fetched, is_stale: true, expires_at: None }));
         check(
             most_severe(|facts| facts.oldest_feed = stale),
             Level::Warn,

@@ -53,6 +53,7 @@ pub(crate) struct State {
 }
 
 pub(crate) fn start(cx: &Context) {
+    probes::start(cx);
     let task = Task {
         name: "publish_status",
         schedule: Schedule::NowAndEvery(REPORT_INTERVAL),

@@ -330,7 +330,7 @@ async fn readyz(cx: &Context, request: Request, _: Readyz) -> Result<Response, A
     let allows_stale = query.is_some_and(|query| query.split('&').any(|pair| pair == "stale=ok"));
 
     let mut checks = readiness(cx);
-    if allows_stale && cx.monitoring.probes.had_quorum_recently() && !probes::is_isolated(cx) {
+    if allows_stale && cx.monitoring.probes.may_serve_stale_reads() {
         checks.retain(|check| check.ok || ![LEADER_CHECK, QUORUM_CHECK].contains(&check.name));
     }
     Ok(probe(cx, &checks, query))

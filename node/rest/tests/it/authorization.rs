@@ -154,7 +154,7 @@ async fn another_tenants_things_answer_like_absent_ones() {
         let with = |id: &str| {
             let path = completed(route.path.replace(&format!("{{{name}}}"), id));
             let query = match route.path.rsplit('/').next() {
-                Some("check") => "?tag=q.io/team/app:1".to_owned(),
+                Some("check" | "tag-images") => "?tag=q.io/team/app:1".to_owned(),
                 Some("changes") => format!("?from={}", absent("image_digest")),
                 _ => String::new(),
             };

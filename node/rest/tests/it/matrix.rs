@@ -82,7 +82,7 @@ impl Things {
 /// Builds a request that is valid enough for the route to look up its object.
 fn readable(world: &World, server: &MockServer, route: &Route, path: &str) -> Call {
     let query = match route.path.rsplit('/').next() {
-        Some("check") => "?tag=q.io/team/app:1",
+        Some("check" | "tag-images") => "?tag=q.io/team/app:1",
         Some("changes") if route.path.contains("/images/") => {
             "?from=sha256:aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa"
         }

@@ -136,7 +136,8 @@ pub(super) async fn read_findings(client: &Client, assets: &[Asset]) -> Vec<Find
             findings.extend(image_findings(client, &asset).await);
         } else {
             let newer = &assets[i + 1..];
-            asset.is_current = newer.iter().all(|other| other.repository != asset.repository);
+            let is_newest = newer.iter().all(|other| other.repository != asset.repository);
+            asset.is_current = is_newest || asset.kind == "sbom";
             findings.extend(source_findings(client, &asset, exceptions).await);
         }
     }

@@ -505,7 +505,7 @@ async fn the_list_equals_the_findings_of_each_asset_after_random_changes() {
             findings.iter().filter(|b| key(a) == key(b) && a.state == b.state).count() > 1
         };
         assert!(findings.iter().any(has_two_copies), "seed {seed}");
-        for kind in ["image", "source", "sbom"] {
+        for kind in ["image", "source"] {
             let is_older = |it: &Finding| it.asset.kind == kind && !it.asset.is_current;
             assert!(findings.iter().any(is_older), "seed {seed}: no older {kind}");
         }

@@ -25,8 +25,8 @@ async fn retention_deletes_only_the_previewed_objects_and_nothing_by_default() {
         post(admin, &path, &json!({"artifact_type": "source", "artifact_keys": {"uuid": id}}))
             .await;
     }
-    let lts = "/kedge/v1/applications/store/versions/lts/support";
-    put(admin, lts, &json!({"supported": true})).await;
+    let ended = "/kedge/v1/applications/store/versions/1/support";
+    put(admin, ended, &json!({"supported": false})).await;
     let image = fixture.add_image("team/shop", &python_image(packages)).await;
     let related = json!({"source": {"artifact_type": "image", "artifact_id": image},
         "target": {"artifact_type": "source", "artifact_id": ids[2]}, "relationship_type": "contains"});
@@ -39,7 +39,6 @@ async fn retention_deletes_only_the_previewed_objects_and_nothing_by_default() {
     let names: Vec<&Value> =
         preview["objects"].as_array().unwrap().iter().map(|it| &it["name"]).collect();
     assert_eq!(names, ["store@1", "git.example/shop@a4", "git.example/shop@a1"]);
-    assert_eq!(preview["supported_count"], 1);
     assert_eq!(preview["in_use_count"], 3, "store@lts, its source, and the source of store@2");
     assert_eq!(archives.round(&"admin".into()).await.unwrap(), 0);
 

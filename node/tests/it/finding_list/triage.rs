@@ -430,7 +430,7 @@ async fn an_sbom_has_a_verdict_history_and_reports_a_change() {
 
     upload(admin, &Upload { version: "2", ..firmware }).await;
     let older = fixture.list(&format!("asset={id}&state=all")).await["rows"][0]["asset"].clone();
-    assert_eq!((older.get("verdict"), &older["last_verdict"]), (None, &verdicts[0]["action"]));
+    assert_eq!(older["verdict"], verdicts[0]["action"], "another version replaces nothing");
 }
 
 #[tokio::test]

@@ -68,12 +68,22 @@ pub(super) fn rows<'a>(page: &'a Value, field: &str) -> &'a [Value] {
     page[field].as_array().unwrap_or_else(|| panic!("no {field} in {page}"))
 }
 
-/// Anchore's format has no word for an incomplete verdict.
+/// Anchore's format has no word for an incomplete verdict. It is a stop with one of two problems, unless the
+/// request allows gaps.
 pub(super) fn verdict_of(evaluation: &Value, action: &str) -> String {
     let action = text(&evaluation[action]);
     let gaps = ["kedge_not_checked", "not_checked"].map(|field| evaluation[field].as_array());
     let has_gaps = gaps.into_iter().flatten().any(|gaps| !gaps.is_empty());
-    if has_gaps && action != "stop" { "incomplete".to_owned() } else { action }
+
+    let problems = evaluation["evaluation_problems"].to_string();
+    let is_stopped_by_gaps =
+        ["FeedsNotSyncedError", "EvidenceMissingError"].iter().any(|it| problems.contains(it));
+
+    if has_gaps && action != "stop" || is_stopped_by_gaps {
+        "incomplete".to_owned()
+    } else {
+        action
+    }
 }
 
 fn verdict_in(row: &Value) -> Option<&str> {
@@ -377,6 +387,7 @@ impl Scenario {
 
         let check = self.get(&format!("/v2/images/{digest}/check?tag={full}")).await;
         self.expect(&format!("check of {full}"), &verdict(&check), expected);
+        self.compare_surfaces(&full, digest, &check).await;
 
         let check = self.get(&format!("/v2/images/{digest}/check?tag={digest}")).await;
         self.expect("check of the digest", &verdict(&check), self.world.worst_verdict(image));
@@ -411,6 +422,24 @@ impl Scenario {
             "{listed} after {:#?}",
             self.log
         );
+    }
+
+    /// No surface passes what another stops, and allowing gaps never turns a pass into a failure.
+    async fn compare_surfaces(&self, full: &str, digest: &str, check: &Value) {
+        let passes = |check: &Value| check["evaluations"][0]["status"] == "pass";
+
+        let lenient = self
+            .get(&format!("/v2/images/{digest}/check?tag={full}&kedge_allow_incomplete=true"))
+            .await;
+        assert!(passes(&lenient) || !passes(check), "{lenient} after {:#?}", self.log);
+
+        // This is the gate of `image check`.
+        let has_gaps = !rows(&lenient["evaluations"][0], "kedge_not_checked").is_empty();
+        assert_eq!(passes(check), passes(&lenient) && !has_gaps, "{check} after {:#?}", self.log);
+
+        let dry_run = review(&pod(&format!("{full}@{digest}")), &Value::Null, true);
+        let response = &ask(self.node(), &self.webhook, &dry_run).await.json()["response"];
+        assert_eq!(response["allowed"], passes(check), "{response} after {:#?}", self.log);
     }
 
     /// Returns true if the image was admitted.

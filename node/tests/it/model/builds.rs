@@ -73,7 +73,7 @@ impl Scenario {
 
     pub(super) async fn add_newer_build(&mut self) {
         let repository = self.pick(&REPOSITORIES).unwrap();
-        for tag in ["1.1", "1.2"] {
+        for tag in ["1.0.1", "1.0.2"] {
             let packages = self.pick_packages();
             self.add_build(packages, Name { repository, tag }).await;
         }

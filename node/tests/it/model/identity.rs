@@ -68,8 +68,8 @@ impl Scenario {
         let mut wrong = Differences::default();
         for image in world.current_images() {
             let asset = &world.images[image];
-            let mut open = world.listed_findings(image).into_iter().map(|it| it.advisory);
-            let is_affected = open.any(|it| it.number == number && asset.can_fix(&it));
+            let is_affected =
+                world.listed_findings(image).iter().any(|it| it.advisory.number == number);
             let place = format!("{id} in image {image}");
             wrong.compare(&place, &found.contains(&asset.id), &is_affected);
         }

@@ -45,8 +45,8 @@ impl Scenario {
 
     pub(super) async fn repeat_build(&mut self) {
         let name = self.pick_name();
-        let is_next_version = name.tag == "1.1" && self.random.coin();
-        let next = if is_next_version { Name { tag: "1.2", ..name } } else { name };
+        let is_next_version = name.tag == "1.0.1" && self.random.coin();
+        let next = if is_next_version { Name { tag: "1.0.2", ..name } } else { name };
 
         let packages = self.pick_packages();
         let upgraded = packages.iter().map(|package| package.renamed()).collect();

@@ -11,7 +11,7 @@ pub(super) const FIXED_VERSION: &str = "2.0";
 pub(super) const REPOSITORIES: [&str; 3] = ["staging/app", "prod/app", "tools/cli"];
 pub(super) const LENIENT_TAG: &str = "dev";
 /// Only `1.1` can be superseded, so it is twice as likely.
-pub(super) const TAGS: [&str; 5] = ["1.1", "1.1", "1.2", "2.0", LENIENT_TAG];
+pub(super) const TAGS: [&str; 5] = ["1.0.1", "1.0.1", "1.0.2", "2.0", LENIENT_TAG];
 
 pub(super) const SOURCE_HOST: &str = "git.example.com";
 pub(super) const SOURCE_REPOSITORY: &str = "acme/shop";
@@ -63,8 +63,8 @@ pub(super) struct Asset {
 }
 
 impl Asset {
-    /// By default, rules and searches omit a finding that the vendor will not fix.
-    pub(super) fn can_fix(&self, advisory: &Advisory) -> bool {
+    /// By default, rules omit a finding that the vendor will not fix.
+    fn can_fix(&self, advisory: &Advisory) -> bool {
         advisory.database != Database::Ubuntu || self.has_extended_support
     }
 
@@ -257,7 +257,7 @@ impl World {
     }
 
     pub(super) fn is_superseded(&self, image: usize) -> bool {
-        // A tag that has moved is its own line, and a later 1.1 is a fix of a maintained release.
+        // A tag that has moved is its own line, and a build never replaces a later one.
         let only_image = |name: Name| {
             let mut history = self.histories.get(&name)?.clone();
             history.retain(|other| self.images[*other].is_arm == self.images[image].is_arm);
@@ -267,9 +267,9 @@ impl World {
         let is_later =
             |newer: usize| self.images[newer].added_hour >= self.images[image].added_hour;
         let is_replaced = |name: &Name| {
-            name.tag == "1.1"
+            name.tag == "1.0.1"
                 && only_image(*name).is_some()
-                && only_image(Name { tag: "1.2", ..*name }).is_some_and(is_later)
+                && only_image(Name { tag: "1.0.2", ..*name }).is_some_and(is_later)
         };
 
         let names = self.current_names(image);

@@ -37,7 +37,7 @@ pub(super) async fn upload(client: &Client, form: &Form) -> Result<String, PageE
     };
     let metadata = serde_json::json!(metadata).to_string();
     let parts = [("request", metadata.as_str()), ("sbom", form.text("document"))];
-    let added = client.call_with_parts(ImportSource {}, &parts).await?;
+    let added = client.call_with_parts(ImportSource { query: Default::default() }, &parts).await?;
     Ok(format!("/sources/{}?done=added", encode(&added.source.uuid)))
 }
 

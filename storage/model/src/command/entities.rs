@@ -89,6 +89,7 @@ macro_rules! entities {
             Usage = usage;
             History = history;
             Exposure = exposure;
+            Policy = policy;
         }
     };
 }

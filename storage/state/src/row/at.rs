@@ -51,6 +51,12 @@ pub fn stable_names() -> Key {
     Key::new(Keyspace::System).text("stable_names")
 }
 
+/// The time at which a cluster with vulnerability data reached the version in which that data expires.
+#[must_use]
+pub fn data_expiry() -> Key {
+    Key::new(Keyspace::System).text("data_expiry")
+}
+
 /// The time against which pruning measures the age of rows.
 #[must_use]
 pub fn prune_time() -> Key {

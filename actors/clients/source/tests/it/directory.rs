@@ -92,15 +92,15 @@ async fn included_requirements_are_read_under_any_name_but_not_outside_the_tree(
     write(
         &root,
         "requirements.txt",
-        b"-r deps/base.txt\n-c pins\nflask\n-r ../private.txt\n-r link",
+        b"-r deps/base.txt\n-c pins\nclick\n-r ../private.txt\n-r link",
     );
     write(&root, "deps/base.txt", b"urllib3==1.26.4\n-r ../more\n-r ../requirements.txt");
     write(&root, "more", b"idna");
-    write(&root, "pins", b"flask==2.0.1\nidna==2.8\nunused==1.0");
+    write(&root, "pins", b"click==8.0.1\nidna==2.8\nunused==1.0");
     write(&root, "notes.txt", b"unrelated==1.0");
     symlink("../private.txt", root.join("link")).unwrap();
     let got = run(DirectorySource::new(root)).await.unwrap();
-    assert_eq!(package_names(&got), ["flask", "idna", "urllib3"]);
+    assert_eq!(package_names(&got), ["click", "idna", "urllib3"]);
     let sbom = &got.analysis.sbom;
     assert_eq!(sbom.packages[2].locations[0].path, "/deps/base.txt");
     let gaps: Vec<_> = sbom.problems.iter().filter(|problem| problem.is_gap()).collect();

@@ -4,7 +4,7 @@
 use kedge_artifact::package::Package;
 use kedge_artifact::problem::Problem;
 
-/// Code of the remark about such a file.
+/// Code of the gap for such a file.
 pub const REQUIREMENTS_INCOMPLETE: &str = "requirements_incomplete";
 
 /// Popular distributions, each with a dependency that all its recent releases have.
@@ -27,8 +27,8 @@ const DEPENDENCIES: [(&str, &str); 16] = [
     ("uvicorn", "h11"),
 ];
 
-/// Returns a remark if a dependency of one of the file's `packages` is not in `is_listed`.
-pub(super) fn remark(
+/// Returns a gap if a dependency of one of the file's `packages` is not in `is_listed`.
+pub(super) fn gap(
     path: &str,
     packages: &[Package],
     is_listed: impl Fn(&str) -> bool,
@@ -38,8 +38,8 @@ pub(super) fn remark(
     let (name, missing) = known.find(|(_, dependency)| !is_listed(dependency))?;
 
     let message = format!(
-        "{path} seems to list only direct dependencies ({name} needs {missing}), so indirect ones \
+        "the file seems to list only direct dependencies ({name} needs {missing}), so indirect ones \
          were not checked; generate it with `pip-compile` or `pip freeze`"
     );
-    Some(Problem::info(REQUIREMENTS_INCOMPLETE, format!("/{path}"), message))
+    Some(Problem::degraded(REQUIREMENTS_INCOMPLETE, format!("/{path}"), message))
 }

@@ -125,11 +125,7 @@ impl Files<'_> {
 
         let mut found = CatalogResult { fingerprint: inputs.sorted().finish(), ..listing.finish() };
         let is_listed = |name: &str| self.lists(index, name);
-        found.problems.extend(handwritten::remark(
-            self.files[index].path,
-            &found.packages,
-            is_listed,
-        ));
+        found.problems.extend(handwritten::gap(self.files[index].path, &found.packages, is_listed));
         found
     }
 

@@ -29,6 +29,7 @@ pub(crate) struct SquashView<'a> {
     pub(crate) files: bool,
     /// Whether there is an image configuration.
     pub(crate) config: bool,
+    pub(crate) config_secrets: &'a [SecretFinding],
 }
 
 impl SquashView<'_> {
@@ -176,7 +177,7 @@ impl Tally {
 }
 
 fn secrets(seen: &SquashView<'_>, layers: &[(u16, &LayerExtras)]) -> Vec<SecretFinding> {
-    let mut found: Vec<SecretFinding> = Vec::new();
+    let mut found = seen.config_secrets.to_vec();
     for (index, extras) in layers {
         for hit in &extras.secrets {
             let (path, removed) = seen.path((*index, hit.row));

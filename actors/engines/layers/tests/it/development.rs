@@ -125,3 +125,19 @@ fn manifests_of_other_ecosystems() {
     let all = "app 1.0.0, fastrand 1.0.0, log 1.0.0, tempfile 1.0.0";
     assert_eq!(read(&[("Cargo.lock", cargo), ("Cargo.toml", renamed)]), all);
 }
+
+#[test]
+fn a_declared_runtime_ships_although_it_is_a_development_dependency() {
+    let lock = r#"{"lockfileVersion": 3, "packages": {
+        "node_modules/electron": {"version": "1.0.0", "dev": true},
+        "node_modules/tool": {"version": "1.0.0", "dev": true}}}"#;
+    let read = |manifest| {
+        packages(TargetKind::Directory, &[("package-lock.json", lock), ("package.json", manifest)])
+    };
+
+    assert_eq!(
+        read(r#"{"devDependencies": {"electron": "^1", "tool": "^1"}}"#),
+        "electron 1.0.0, tool 1.0.0*"
+    );
+    assert_eq!(read(r#"{"devDependencies": {"tool": "^1"}}"#), "electron 1.0.0*, tool 1.0.0*");
+}

@@ -137,15 +137,15 @@ fn not_affected_reaches_aliases_and_respects_ranges() {
 }
 
 #[test]
-fn undecided_rows_are_shown_apart_and_give_way_to_decided_ones() {
+fn undecided_rows_are_findings_and_give_way_to_decided_ones() {
     let feed = feed(vec![
         row("debian:12", "x", "CVE-1").verdict(Verdict::UnderInvestigation),
         row("debian:12", "x", "CVE-2").verdict(Verdict::UnderInvestigation),
         row("debian:12", "x", "CVE-2"),
     ]);
     let result = matches(distro("debian", "12"), vec![package(Deb, "x", "1-1")], &feed);
-    assert_eq!(found(&result), ["CVE-2 x"]);
-    assert_eq!(suppressed(&result), ["under_investigation CVE-1 x"]);
+    assert_eq!(found(&result), ["CVE-1 x", "CVE-2 x"]);
+    assert_eq!(result.suppressed, []);
 }
 
 #[test]

@@ -53,8 +53,9 @@ fn each_rule_and_each_row_has_its_reason() {
     check(row("debian:12", "y", "CVE-1"), OtherPackages, "affects y in debian:12");
     check(row("debian:12", "x", "CVE-2"), UnknownId, "no advisory has the ID CVE-1");
     check(row("debian:11", "x", "CVE-1"), NoData, "no data for debian:12: 1 package not matched");
-    let undecided = kedge_artifact::advisory::Verdict::UnderInvestigation;
-    check(of().verdict(undecided), UnderInvestigation, "is still investigating");
+    let undecided = of().verdict(kedge_artifact::advisory::Verdict::UnderInvestigation);
+    let of_photon = undecided.edit(|record, _| record.driver = "photon".into());
+    check(of_photon, UnderInvestigation, "has not stated which versions");
     let mut arm = x();
     arm[0].architecture = Some("arm64".into());
     let (kind, text) = first("CVE-1", arm, &feed(vec![of().architecture("amd64")]));

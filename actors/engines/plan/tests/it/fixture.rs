@@ -297,7 +297,13 @@ impl Setup<'_> {
         };
         kedge_plan::plan(
             &asset,
-            &Checks { find: &|sbom| feed.find(sbom), policy, threshold, accepts_gap: &|_| false },
+            &Checks {
+                find: &|sbom| feed.find(sbom),
+                policy,
+                threshold,
+                secret_count: 0,
+                accepts_gap: &|_| false,
+            },
         )
     }
 }

@@ -7,8 +7,7 @@ use kedge_artifact::sbom::Sbom;
 use kedge_plan::{Asset, Checks, Threshold};
 use kedge_remedy::{FixStep, PlanVerdict};
 
-const HIGH: Threshold =
-    Threshold { severity: Some(SeverityRank::High), known_exploited: false, secret_count: 0 };
+const HIGH: Threshold = Threshold { severity: Some(SeverityRank::High), known_exploited: false };
 
 fn feed() -> Feed {
     Feed::default()
@@ -86,7 +85,13 @@ fn a_failure_to_match_the_target_is_not_a_pass() {
     let without_data = |sbom: &Sbom| Feed::default().find(sbom);
     let plan = kedge_plan::plan(
         &asset,
-        &Checks { find: &without_data, policy: None, threshold: HIGH, accepts_gap: &|_| false },
+        &Checks {
+            find: &without_data,
+            policy: None,
+            threshold: HIGH,
+            secret_count: 0,
+            accepts_gap: &|_| false,
+        },
     );
     assert_eq!(plan.after_required.verdict, Some(PlanVerdict::Incomplete));
     assert!(plan.after_required.estimate && !plan.not_checked.is_empty());
@@ -172,7 +177,13 @@ fn the_required_and_the_selected_os_packages_are_their_own_steps_in_a_message() 
         candidates: &[],
     };
     let find = |sbom: &Sbom| feed.find(sbom);
-    let checks = Checks { find: &find, policy: None, threshold: HIGH, accepts_gap: &|_| false };
+    let checks = Checks {
+        find: &find,
+        policy: None,
+        threshold: HIGH,
+        secret_count: 0,
+        accepts_gap: &|_| false,
+    };
 
     let plan = kedge_plan::plan_with_selection(&asset, &checks, &|it| it.is_about("CVE-2030-1"));
     let mut steps: Vec<_> =

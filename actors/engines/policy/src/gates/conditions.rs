@@ -32,9 +32,10 @@ const fn score_comparison(name: &'static str) -> Param {
     optional(name, description, ">=", Validator::Words(COMPARISONS))
 }
 
-pub(super) const VENDOR_ONLY: Param = optional(
+const VENDOR_ONLY: Param = optional(
     "vendor_only",
-    "Ignore vulnerabilities that the vendor will not fix. Default: true.",
+    "Ignore vulnerabilities that the vendor will not fix. Default: true, or false with \
+     known_exploited_vulnerability=true.",
     "true",
     Validator::Boolean,
 );
@@ -261,7 +262,8 @@ impl<'a> VulnerabilityFilter<'a> {
             Some(false) | None => None,
         };
         // A rule about exploitation must not skip a vulnerability because it is unrated.
-        let is_about_exploits = params.flag("known_exploited_vulnerability") == Some(true)
+        let is_about_kev = params.flag("known_exploited_vulnerability") == Some(true);
+        let is_about_exploits = is_about_kev
             || params.flag("overdue") == Some(true)
             || params.float("epss_score").or(params.float("epss_percentile")).is_some();
         let comparison = match is_about_exploits && params.word("severity").is_none() {
@@ -281,7 +283,7 @@ impl<'a> VulnerabilityFilter<'a> {
             age: AgeFilter::read(rule)?,
             exclude: params.regex("package_path_exclude").transpose().map_err(CannotEvaluate)?,
             packages: &rule.facts.sbom.packages,
-            vendor_only: params.flag("vendor_only").unwrap_or(true),
+            vendor_only: params.flag("vendor_only").unwrap_or(!is_about_kev),
             ratings: Ratings::read(params),
             fix_states: params.words("fix_state"),
             vex_states: params.words("vex_status"),
@@ -297,7 +299,7 @@ impl<'a> VulnerabilityFilter<'a> {
         let one_of = |words: &[&str], word: &str| words.is_empty() || words.contains(&word);
         let package = (finding.package_name.as_str(), finding.package_version.as_str());
         (if os { self.os } else { self.non_os })
-            && self.comparison.holds(finding.severity.cmp(&self.severity))
+            && self.has_severity(finding)
             && self.fix_available.is_none_or(|wanted| wanted == fixed)
             && !(self.vendor_only && finding.fix.state == FixState::WontFix)
             && one_of(&self.fix_states, fix_word(finding.fix.state))
@@ -308,6 +310,13 @@ impl<'a> VulnerabilityFilter<'a> {
             && self.known.as_ref().is_none_or(|known| !known.contains(&package))
             && self.inherited.as_ref().is_none_or(|(is_in, base)| base.contains(&package) == *is_in)
             && (os || !self.is_excluded(finding))
+    }
+
+    /// An unrated finding that is known exploited matches both as unrated and as critical.
+    fn has_severity(&self, finding: &Finding) -> bool {
+        let holds = |severity: SeverityRank| self.comparison.holds(severity.cmp(&self.severity));
+        holds(finding.severity)
+            || finding.severity == SeverityRank::Unknown && holds(finding.ranked_severity())
     }
 
     /// All copies of a package share one finding, so the pattern must match each of them.

@@ -4,9 +4,11 @@ use super::packages::{TYPE, is_type};
 use super::{CannotEvaluate, Dependency, Gate, Param, Rule, Sink, State, Trigger, Validator};
 use crate::items::Items;
 use crate::license::{denied, is_compound, is_same};
-use kedge_artifact::package::Package;
+use crate::limits::UNSTATED_LICENSES_MIN;
+use kedge_artifact::package::{Family, Package, PackageKind};
+use kedge_artifact::sbom::Sbom;
 use kedge_sbom::licenses::{Expression, Term, normal};
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 
 const LICENSES: Param = Param {
     name: "licenses",
@@ -57,14 +59,13 @@ fn match_licenses(
     let is_unknown_denied = list.names.iter().any(|name| name.eq_ignore_ascii_case(UNKNOWN));
     let kind = rule.params.text("package_type");
     let (mut as_written, mut by_id) = (Vec::new(), Vec::new());
-    let (mut package_count, mut unstated_count) = (0_usize, 0_usize);
+    let mut census = LicenseCensus::default();
     // Thousands of packages share a few dozen licenses, so cache the results.
     let mut read: HashMap<&str, DeniedLicenses<'_>> = HashMap::new();
     for package in rule.facts.sbom.packages.iter().filter(|package| is_type(package, kind)) {
         let entry = |license: &str| format!("{}({license})", package.name);
-        package_count += 1;
+        census.add(rule.facts.sbom, package, is_unstated(package));
         if is_unstated(package) {
-            unstated_count += 1;
             as_written.extend(is_unknown_denied.then(|| entry(UNKNOWN)));
             continue;
         }
@@ -88,33 +89,86 @@ fn match_licenses(
             found.join(", ")
         ));
     }
-    if unstated_count == 0 || is_unknown_denied {
-        return Ok(());
-    }
-    report_missing(sink, kind, unstated_count, package_count)
+    if is_unknown_denied { Ok(()) } else { census.report_missing(sink, kind) }
 }
 
 pub(super) const DATA_MISSING: &str = "LicenseDataMissingWarning";
 
-/// Reports the packages without license data. A rule cannot be evaluated if that is all of them.
-pub(super) fn report_missing(
-    sink: &mut Sink<'_, '_>,
-    kind: Option<&str>,
-    unstated_count: usize,
+#[derive(Default, Clone, Copy)]
+struct Share {
     package_count: usize,
-) -> Result<(), CannotEvaluate> {
-    let packages =
-        kind.map_or_else(|| "packages".to_owned(), |it| format!("packages of type {it}"));
-    let missing =
-        format!("license data is missing for {unstated_count} of {package_count} {packages}");
-    if unstated_count == package_count {
-        return Err(CannotEvaluate(format!(
-            "{missing}; scan the installed packages, or an SBOM that lists licenses"
-        )));
+    unstated_count: usize,
+}
+
+impl Share {
+    fn add(&mut self, is_unstated: bool) {
+        self.package_count += 1;
+        self.unstated_count += usize::from(is_unstated);
     }
-    let details = format!("{missing}; add '{UNKNOWN}' to a license rule to list them");
-    sink.remark(DATA_MISSING, details);
-    Ok(())
+}
+
+/// Counts the packages without license data.
+#[derive(Default)]
+pub(super) struct LicenseCensus {
+    all: Share,
+    /// Without the project's own packages, whose license says nothing about its dependencies.
+    dependencies: Share,
+    /// The shipped dependencies of the kinds that usually state a license.
+    ecosystems: BTreeMap<PackageKind, Share>,
+}
+
+impl LicenseCensus {
+    pub(super) fn add(&mut self, sbom: &Sbom, package: &Package, is_unstated: bool) {
+        self.all.add(is_unstated);
+        if sbom.is_own(package) {
+            return;
+        }
+
+        self.dependencies.add(is_unstated);
+        if !package.development && matches!(package.kind.family(), Family::Os | Family::Language) {
+            self.ecosystems.entry(package.kind).or_default().add(is_unstated);
+        }
+    }
+
+    /// A rule cannot be evaluated if no dependency has license data, or if most of an ecosystem lacks it.
+    pub(super) fn report_missing(
+        &self,
+        sink: &mut Sink<'_, '_>,
+        kind: Option<&str>,
+    ) -> Result<(), CannotEvaluate> {
+        if self.all.unstated_count == 0 {
+            return Ok(());
+        }
+
+        let describe = |Share { package_count, unstated_count }: Share, kind: Option<&str>| {
+            let packages =
+                kind.map_or_else(|| "packages".to_owned(), |it| format!("packages of type {it}"));
+            format!("license data is missing for {unstated_count} of {package_count} {packages}")
+        };
+        let is_blank =
+            |share: Share| share.unstated_count > 0 && share.unstated_count == share.package_count;
+        let is_mostly_blank = |share: Share| {
+            share.unstated_count >= UNSTATED_LICENSES_MIN
+                && 2 * share.unstated_count > share.package_count
+        };
+
+        let missing = if is_blank(self.all) || is_blank(self.dependencies) {
+            Some(describe(self.all, kind))
+        } else {
+            let ecosystem = self.ecosystems.iter().find(|(_, share)| is_mostly_blank(**share));
+            ecosystem.map(|(kind, share)| describe(*share, Some(kind.as_str())))
+        };
+        if let Some(missing) = missing {
+            return Err(CannotEvaluate(format!(
+                "{missing}; scan the installed packages, or an SBOM that lists licenses"
+            )));
+        }
+
+        let details =
+            format!("{}; add '{UNKNOWN}' to a license rule to list them", describe(self.all, kind));
+        sink.remark(DATA_MISSING, details);
+        Ok(())
+    }
 }
 
 /// The licenses that a rule denies.

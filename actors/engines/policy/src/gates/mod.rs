@@ -36,7 +36,7 @@ use crate::items::Items;
 use crate::params::Params;
 use crate::pattern::start_regex;
 pub(crate) use crate::sink::Sink;
-use kedge_artifact::extras::{Extras, State as AnalyzerState};
+use kedge_artifact::extras::{Extras, State as AnalyzerState, analyzer};
 use kedge_artifact::sbom::Sbom;
 use std::borrow::Cow;
 use std::cell::OnceCell;
@@ -181,7 +181,30 @@ pub(crate) struct Rule<'a> {
     pub(crate) names: &'a OnceCell<vulnerabilities::VulnerabilityIds>,
 }
 
+/// A parameter of the triggers that read an optional analyzer's results.
+pub(crate) const ONLY_IF_ENABLED: Param = Param {
+    name: "only_if_enabled",
+    description: "Skip the rule if the scan is disabled, or if the asset is an imported SBOM. Default: \
+         false.",
+    example: "true",
+    required: false,
+    validator: Validator::Boolean,
+};
+
 impl<'a> Rule<'a> {
+    /// Returns true if the rule is only for assets that the gate's analyzer is enabled for, and this
+    /// is another asset.
+    pub(crate) fn skips_disabled_scan(&self, gate: &Gate) -> bool {
+        if self.params.flag(ONLY_IF_ENABLED.name) != Some(true) {
+            return false;
+        }
+
+        let name =
+            if gate.name == malware::GATE.name { analyzer::MALWARE } else { analyzer::SECRETS };
+        let mut rows = self.facts.extras.iter().flat_map(|extras| &extras.states);
+        !rows.any(|row| row.name == name && row.state != AnalyzerState::Off)
+    }
+
     /// Returns an analyzer's results, and the gap if they are incomplete. Fails if the analyzer did
     /// not run.
     pub(crate) fn results_of(

@@ -1,7 +1,7 @@
 //! The trigger `licenses/package`, which evaluates each package's concluded license.
 
 use super::conditions::optional;
-use super::licenses::{DATA_MISSING, report_missing};
+use super::licenses::{DATA_MISSING, LicenseCensus};
 use super::packages::{TYPE, is_type};
 use super::{CannotEvaluate, Dependency, Rule, Sink, Trigger, Validator};
 use crate::document::PolicyRule;
@@ -112,16 +112,14 @@ fn check(rule: &Rule<'_>, sink: &mut Sink<'_, '_>) -> Result<(), CannotEvaluate>
     // Thousands of packages share a few dozen licenses.
     let mut results = HashMap::new();
     let mut reported = HashSet::new();
-    let mut unchecked_count = 0;
+    let mut census = LicenseCensus::default();
     for package in &packages {
         let (is_stated, denial) = &*results.entry(licenses::key(package)).or_insert_with(|| {
             let license = licenses::of(package);
             (license.is_some(), license_rule.denial(license.as_ref()))
         });
-        let Some(denial) = denial else {
-            unchecked_count += usize::from(!is_stated);
-            continue;
-        };
+        census.add(sbom, package, !is_stated && denial.is_none());
+        let Some(denial) = denial else { continue };
 
         // The ID has no version, so a waiver lasts until the license changes.
         if reported.insert((package.kind, &package.name, &package.version)) {
@@ -139,11 +137,7 @@ fn check(rule: &Rule<'_>, sink: &mut Sink<'_, '_>) -> Result<(), CannotEvaluate>
         }
     }
 
-    if unchecked_count == 0 {
-        Ok(())
-    } else {
-        report_missing(sink, kind, unchecked_count, packages.len())
-    }
+    census.report_missing(sink, kind)
 }
 
 fn evidence(package: &Package) -> String {

@@ -1,7 +1,9 @@
 //! The `secret_scans` gate.
 
 use super::files::{names, spellings};
-use super::{CannotEvaluate, Dependency, Gate, Param, Rule, Sink, State, Trigger, Validator};
+use super::{
+    CannotEvaluate, Dependency, Gate, ONLY_IF_ENABLED, Param, Rule, Sink, State, Trigger, Validator,
+};
 use kedge_artifact::extras::analyzer;
 use std::collections::BTreeSet;
 
@@ -38,6 +40,7 @@ pub const GATE: Gate = Gate {
                 required: false,
                 validator: Validator::Words(MATCH_TYPES),
             },
+            ONLY_IF_ENABLED,
         ],
         depends_on: Dependency::Contents,
         check: content_regex_checks,

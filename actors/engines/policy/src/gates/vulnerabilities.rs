@@ -1,6 +1,6 @@
 //! The `vulnerabilities` gate.
 
-use super::conditions::{PARAMS, VENDOR_ONLY, VulnerabilityFilter};
+use super::conditions::{PARAMS, VulnerabilityFilter};
 use super::ratings::RatingMatch;
 use super::{
     CannotEvaluate, Dependency, Gate, Param, Rule, Sink, State, Trigger, Validator, report_gap,
@@ -36,7 +36,13 @@ pub const GATE: Gate = Gate {
                     required: true,
                     validator: Validator::List(Items::Ids),
                 },
-                VENDOR_ONLY,
+                Param {
+                    name: "vendor_only",
+                    description: "Ignore vulnerabilities that the vendor will not fix. Default: false.",
+                    example: "true",
+                    required: false,
+                    validator: Validator::Boolean,
+                },
             ],
             depends_on: Dependency::Advisories,
             check: denylist,
@@ -78,11 +84,6 @@ fn matches<'a>(rule: &Rule<'a>) -> Result<&'a Matches, CannotEvaluate> {
     rule.facts
         .matches
         .ok_or_else(|| CannotEvaluate::because("the image has not been matched against advisories"))
-}
-
-/// Returns true if the rule ignores vulnerabilities that the vendor will not fix.
-fn vendor_only(rule: &Rule<'_>) -> bool {
-    rule.params.flag("vendor_only").unwrap_or(true)
 }
 
 /// Returns true if `since` is more than `days` days before the evaluation time.
@@ -149,7 +150,7 @@ impl VulnerabilityIds {
 fn denylist(rule: &Rule<'_>, sink: &mut Sink<'_, '_>) -> Result<(), CannotEvaluate> {
     let findings = &matches(rule)?.findings;
     let names = rule.names.get_or_init(|| VulnerabilityIds::of(findings));
-    let vendor_only = vendor_only(rule);
+    let vendor_only = rule.params.flag("vendor_only") == Some(true);
     let is_found = |id: &str| {
         names.0.get(&id.to_ascii_uppercase()).is_some_and(|is_fixed| *is_fixed || !vendor_only)
     };

@@ -166,6 +166,8 @@ fn a_pack_is_added_once_and_keeps_the_other_rules() {
     assert_eq!(document.mappings[0].rule_set_ids.len(), before.mappings[0].rule_set_ids.len() + 1);
     assert_eq!(document.source_mappings[0].rule_set_ids[1..], ["licenses-source-rules"]);
     assert_eq!(document.sbom_mappings[0]["rule_set_ids"], json!(["licenses-sbom-rules"]));
+
+    document.rule_sets.drain(..before.rule_sets.len());
     assert_eq!(
         kedge_policy::earlier::required_version(&document, 25).map(|needed| needed.0),
         Some(26)

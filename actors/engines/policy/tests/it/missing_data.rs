@@ -138,7 +138,9 @@ fn a_rating_is_required_only_if_it_affects_the_result() {
     image.matches.as_mut().unwrap().enrichment = Enrichment::default();
     findings(&mut image).iter_mut().for_each(|it| it.kev = None);
     let evaluate_with = |params: &str| {
-        let params = format!("package_type=all;known_exploited_vulnerability=true;{params}");
+        let params = format!(
+            "package_type=all;vendor_only=true;known_exploited_vulnerability=true;{params}"
+        );
         image
             .evaluate(&policy(&[rule("r", "vulnerabilities", "package", "STOP", &params)]))
             .findings

@@ -230,11 +230,11 @@ const CASES: &[Case] = &[
         "vulnerability_ids=CVE-2026-4,CVE-2026-1,CVE-9999-1",
         &["Blacklisted vulnerabilities detected: ['CVE-2026-4', 'CVE-2026-1']"],
     ),
-    ("vulnerabilities", "denylist", "vulnerability_ids=CVE-2026-2", &[]),
+    ("vulnerabilities", "denylist", "vulnerability_ids=CVE-2026-2;vendor_only=true", &[]),
     (
         "vulnerabilities",
         "blacklist",
-        "vulnerability_ids=CVE-2026-2;vendor_only=false",
+        "vulnerability_ids=CVE-2026-2",
         &["Blacklisted vulnerabilities detected: ['CVE-2026-2']"],
     ),
     (

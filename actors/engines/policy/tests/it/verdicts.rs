@@ -272,7 +272,16 @@ fn the_default_policy_evaluates_the_image() {
     assert_eq!(found[2].0, "stale_feed_data");
     assert_eq!(found[3], ("package", "GHSA-aaaa+lodash", Action::Warn));
     assert_eq!(found[4], ("package", "CVE-2026-1+openssl", Action::Stop));
-    assert_eq!(found.len(), 5);
+    let others: Vec<(&str, Action)> = found[5..].iter().map(|it| (it.0, it.2)).collect();
+    assert_eq!(
+        others,
+        [
+            ("kev_list", Action::Stop),
+            ("package", Action::Warn),
+            ("scans", Action::Stop),
+            ("content_regex_checks", Action::Warn)
+        ]
+    );
     assert_eq!(evaluation.final_action, Action::Stop);
     // The document round-trips through JSON.
     let text = serde_json::to_vec(&policy).unwrap();

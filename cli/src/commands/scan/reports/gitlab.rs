@@ -31,6 +31,7 @@ pub(crate) fn report(scan: &Report<'_>) -> Value {
         .iter()
         .map(|gap| format!("Not checked: {gap}"))
         .chain(scan.omitted_copies())
+        .chain(scan.gate.iter().flat_map(|gate| gate.lines()).cloned())
         .map(|text| json!({"level": "warn", "value": text}));
     let vulnerability = |occurrence: &Occurrence<'_>| vulnerability(occurrence, scan);
     json!({

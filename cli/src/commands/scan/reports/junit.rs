@@ -1,10 +1,11 @@
-//! JUnit XML, which most CI systems display. A finding is a failed test and a gap is a skipped
-//! test.
+//! JUnit XML, which most CI systems display. A finding or a violation is a failed test, a gap is a
+//! skipped test, and an incomplete gate is a test with an error.
 
 use super::{Entry, Report, advice, package, total};
 use crate::output::table::plain;
 use kedge_artifact::finding::display_id;
 use kedge_artifact::text::escape_markup;
+use kedge_assess::GateResult;
 use kedge_policy::evaluation::with_cve;
 use std::fmt::Write as _;
 
@@ -14,6 +15,14 @@ pub(crate) fn report(scan: &Report<'_>) -> String {
     for finding in findings {
         cases.push_str(&failed(finding));
     }
+    for violation in scan.violations() {
+        let rule = escaped(&violation.rule);
+        let text = escaped(&violation.message);
+        let _ = writeln!(
+            cases,
+            "    <testcase classname=\"{rule}\" name=\"{text}\"><failure type=\"gate\" message=\"{text}\"/></testcase>"
+        );
+    }
     for gap in scan.gaps {
         let (code, text) = (escaped(&gap.code), escaped(&gap.to_string()));
         let _ = writeln!(
@@ -21,13 +30,29 @@ pub(crate) fn report(scan: &Report<'_>) -> String {
             "    <testcase classname=\"not checked\" name=\"{code}\"><skipped message=\"{text}\"/></testcase>"
         );
     }
+
+    let explanation = scan.gate.and_then(|gate| gate.explanation.as_deref()).map(escaped);
+    let is_incomplete =
+        scan.gate.is_some_and(|it| matches!(it.result, GateResult::Incomplete { .. }));
+    if let Some(text) = explanation.as_ref().filter(|_| is_incomplete) {
+        let _ = writeln!(
+            cases,
+            "    <testcase classname=\"gate\" name=\"incomplete\"><error message=\"{text}\"/></testcase>"
+        );
+    }
     if cases.is_empty() {
         cases.push_str("    <testcase classname=\"vulnerabilities\" name=\"none found\"/>\n");
     }
-    let (name, failed, skipped) = (escaped(scan.target), findings.len(), scan.gaps.len());
-    let tests = (failed + skipped).max(1);
-    let counts =
-        format!("tests=\"{tests}\" failures=\"{failed}\" skipped=\"{skipped}\" errors=\"0\"");
+    cases.extend(explanation.map(|text| format!("    <system-out>{text}</system-out>\n")));
+
+    let name = escaped(scan.target);
+    let failed = findings.len() + scan.violations().len();
+    let skipped = scan.gaps.len();
+    let errors = usize::from(is_incomplete);
+    let tests = (failed + skipped + errors).max(1);
+    let counts = format!(
+        "tests=\"{tests}\" failures=\"{failed}\" skipped=\"{skipped}\" errors=\"{errors}\""
+    );
     format!(
         "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n\
          <testsuites name=\"kedgectl scan: {}\">\n  \

@@ -17,6 +17,7 @@ use kedge_artifact::digest::Digest;
 use kedge_artifact::finding::Finding;
 use kedge_artifact::not_checked::NotChecked;
 use kedge_artifact::package::Location;
+use kedge_assess::GateResult;
 use kedge_plan::Advice;
 use occurrences::Occurrence;
 use std::path::Path;
@@ -37,9 +38,46 @@ pub(crate) struct Report<'a> {
     pub(crate) gaps: &'a [NotChecked],
     /// The steps of the fix plan, if there is one.
     pub(crate) steps: &'a [FixStep],
+    pub(crate) gate: Option<&'a GateReport>,
+}
+
+/// The result of a CI gate, as reports show it.
+#[derive(Debug)]
+pub(crate) struct GateReport {
+    pub(crate) result: GateResult,
+    /// One line that says why the gate did not pass.
+    pub(crate) explanation: Option<String>,
+    pub(crate) violations: Vec<Violation>,
+}
+
+/// Something other than a vulnerability that fails a gate.
+#[derive(Debug)]
+pub(crate) struct Violation {
+    /// Such as `policy/licenses/package` or `secret/github_token`.
+    pub(crate) rule: String,
+    pub(crate) message: String,
+    /// Empty if the violation is about the whole target.
+    pub(crate) path: String,
+    pub(crate) line: u64,
+}
+
+impl GateReport {
+    /// `noun` names a finding.
+    pub(crate) fn new(result: GateResult, noun: &str, violations: Vec<Violation>) -> Self {
+        Self { explanation: crate::gate::explanation(&result, noun), result, violations }
+    }
+
+    /// Returns the explanation and the message of each violation.
+    pub(super) fn lines(&self) -> impl Iterator<Item = &String> {
+        self.explanation.iter().chain(self.violations.iter().map(|it| &it.message))
+    }
 }
 
 impl Report<'_> {
+    fn violations(&self) -> &[Violation] {
+        self.gate.map_or(&[], |gate| &gate.violations)
+    }
+
     /// Returns the file that a code host links a finding to. For a member of an archive in the
     /// repository, this is the archive.
     fn file(&self, path: &str) -> String {

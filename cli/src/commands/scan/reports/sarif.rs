@@ -1,8 +1,9 @@
 //! SARIF 2.1.0 (OASIS) for GitHub code scanning and editors: one rule per vulnerability and one
-//! result per finding and file. Gaps are reported as notifications of the run.
+//! result per finding and file, and likewise for violations. Gaps and the reasons of a gate are
+//! notifications of the run.
 
 use super::occurrences::{Occurrence, find_lines};
-use super::{Entry, Report, VERSION, advice, fingerprint, package, web_page};
+use super::{Entry, Report, VERSION, Violation, advice, fingerprint, package, web_page};
 use crate::limits::SARIF_RESULTS_MAX;
 use kedge_api::kedge::fix_plan::{FixStep, FixStepKind};
 use kedge_artifact::advisory::SeverityRank;
@@ -37,11 +38,25 @@ pub(crate) fn report(scan: &Report<'_>) -> Value {
         });
         results.push(result(scan, occurrence, index, &hashes.assign(scan.prefix, occurrence)));
     }
+
+    for violation in scan.violations().iter().take(SARIF_RESULTS_MAX - results.len()) {
+        let index = *places.entry(&violation.rule).or_insert_with(|| {
+            rules.push(json!({"id": violation.rule, "shortDescription": {"text": violation.rule}}));
+            rules.len() - 1
+        });
+        results.push(violation_result(scan, violation, index));
+    }
+
     let warning = |id: &str, text: String| json!({"level": "warning", "descriptor": {"id": id}, "message": {"text": text}});
     let gaps = scan.gaps.iter().map(|gap| warning(&gap.code, format!("Not checked: {gap}")));
     let omitted = omission(scan.findings.len()).into_iter().chain(scan.omitted_copies());
     let omitted = omitted.map(|text| warning("results_omitted", text));
-    let notifications: Vec<Value> = gaps.chain(omitted).collect();
+    let gate = scan.gate.and_then(|gate| gate.explanation.as_ref());
+    let gate = gate.map(
+        |text| json!({"level": "error", "descriptor": {"id": "gate"}, "message": {"text": text}}),
+    );
+    let notifications: Vec<Value> = gaps.chain(omitted).chain(gate).collect();
+
     json!({
         "$schema": SCHEMA,
         "version": "2.1.0",
@@ -189,6 +204,23 @@ fn result(scan: &Report<'_>, occurrence: &Occurrence<'_>, rule: usize, line_hash
                 "region": {"startLine": line}
             },
             "message": {"text": format!("{target}: {place}")}
+        }]
+    })
+}
+
+fn violation_result(scan: &Report<'_>, violation: &Violation, rule: usize) -> Value {
+    let hash = Digest::of(format!("{}\0{}", violation.rule, violation.message).as_bytes());
+    json!({
+        "ruleId": violation.rule,
+        "ruleIndex": rule,
+        "level": "error",
+        "message": {"text": violation.message},
+        "partialFingerprints": {"primaryLocationLineHash": format!("{}:1", &hash.hex()[..16])},
+        "locations": [{
+            "physicalLocation": {
+                "artifactLocation": {"uri": relative(&scan.file(&violation.path))},
+                "region": {"startLine": violation.line.max(1)}
+            }
         }]
     })
 }

@@ -24,7 +24,7 @@ use kedge_state::listing;
 use std::collections::HashMap;
 
 pub(crate) fn handlers() -> Handlers<Operations> {
-    Handlers::new().add(search_images)
+    Handlers::new().add(search_images).add(super::tag_images::list_tag_images)
 }
 
 pub(crate) const fn action(verdict: VerdictAction) -> Action {

@@ -447,5 +447,5 @@ async fn finalize_operation(
     let blob = uploaded_blob(&import, PartKind::Sbom, &sbom)?;
     let _turn = document::document_turn(cx, 0).await;
     let sbom = cx.system().imports().load_staged(blob).await?;
-    Ok(source_manifest(put_source(cx, caller, new, sbom, Some(id), None).await?))
+    Ok(source_manifest(put_source(cx, caller, new, sbom, Some(id), None, true).await?))
 }

@@ -19,7 +19,9 @@ use kedge_actors::images::imported::ImportAttachments;
 use kedge_api::anchore::images::AnchoreImage;
 use kedge_api::anchore::imports::SourceImportMetadata;
 use kedge_api::anchore::sources::SourceManifest;
-use kedge_api::kedge::imports::{ImageImportRequest, ImportImage, ImportSource, Operations};
+use kedge_api::kedge::imports::{
+    ImageImportRequest, ImportImage, ImportSource, ImportSourceQuery, Operations,
+};
 use kedge_artifact::digest::Digest;
 use kedge_artifact::image::Platform;
 use kedge_model::command::PutVex;
@@ -149,8 +151,9 @@ async fn import_image(
 async fn import_source(
     cx: &Context,
     mut request: Request,
-    _: ImportSource,
+    ImportSource { query }: ImportSource,
 ) -> Result<SourceManifest, AppError> {
+    let ImportSourceQuery { force } = query;
     let caller = &request.take_caller()?;
     let mut upload = start_sbom_upload(cx, caller, Subject::Source)?;
     let mut form = request.into_form()?;
@@ -178,7 +181,7 @@ async fn import_source(
     let sbom = document::parse_sbom(cx, &turn, bytes).await?;
 
     let waiver = vex.as_ref().map(|vex| WaiverId::Vex(vex.name.clone()));
-    let source = put_source(cx, caller, new, sbom, None, vex).await?;
+    let source = put_source(cx, caller, new, sbom, None, vex, force == Some(true)).await?;
     let pending =
         waiver.map(|waiver| approval::pending(cx, &caller.account, &waiver)).transpose()?;
     Ok(SourceManifest { kedge_pending_approval: pending.flatten(), ..source_manifest(source) })

@@ -4,7 +4,8 @@
 use super::{check_size, searches};
 use crate::error::AppError;
 use crate::findings::checks::anchore::evaluation;
-use crate::findings::checks::required_feeds::RequiredFeeds;
+use crate::findings::checks::stale_feeds::{self, OldData, Spared};
+use crate::findings::checks::status::fail_if_incomplete;
 use crate::findings::checks::{self, ImageEvaluations, full_tag};
 use crate::findings::vulnerabilities::anchore::{not_checked_placeholder, vulnerability};
 use crate::findings::vulnerabilities::{Class, SelectedFinding, Selection, select_findings};
@@ -136,7 +137,6 @@ async fn stateless_scan(
     let upload = receive_upload(cx, caller, Permission::GetImageEvaluation, request).await?;
     // The budget is held until the response is serialized.
     let memory = checks::verdict_memory(cx);
-    let feeds = RequiredFeeds::read(cx, kedge_allow_incomplete).await?;
     cx.allow(caller, Permission::GetImageEvaluation)?;
     let tag = full_tag(&tag)?;
     let policy_id = checks::resolve_policy_id(cx, caller, policy_id.as_deref()).await?;
@@ -152,8 +152,9 @@ async fn stateless_scan(
     let evaluator = cx.system().evaluator();
     let mut verdict =
         evaluator.evaluate(&result.image, &tag, Some(&policy_id), false, &memory).await?;
-    feeds.enforce(&mut verdict.detail, &verdict.policy);
-    verdict.detail.problems.extend(checks::stale_feeds::warning(cx, &result.image).await?);
+    let old_data = OldData::read(cx, &result.image, &verdict.policy, Spared::Nothing).await?;
+    old_data.add_to(&mut verdict.detail);
+    fail_if_incomplete(&mut verdict.detail, kedge_allow_incomplete);
 
     let image = Image { digest: result.id, ..result.image.clone() };
     let checked =
@@ -238,6 +239,8 @@ async fn scan(
     let matches = cx.system().matcher().findings(&image, None, Arc::clone(&sbom)).await?;
     let selection = Selection { class: Class::All, vendor_only: false, base: None };
     let selected = select_findings(&image, &matches, &Matches::default(), &selection);
-    let not_checked = not_checked(&matches.gaps(&sbom));
+    let age = cx.system().evaluator().stale_feed(&image).await?;
+    let not_checked =
+        [not_checked(&matches.gaps(&sbom)), stale_feeds::gaps(cx, age.as_ref())].concat();
     Ok(ScanResult { id, image, matches, selected, not_checked })
 }

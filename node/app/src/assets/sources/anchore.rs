@@ -6,8 +6,9 @@ use crate::assets::content::package_kinds;
 use crate::assets::sboms::{SbomFormat, document_info};
 use crate::error::AppError;
 use crate::findings::checks::anchore::{action, findings};
-use crate::findings::checks::required_feeds::RequiredFeeds;
 use crate::findings::checks::stale_feeds;
+use crate::findings::checks::stale_feeds::{OldData, Spared};
+use crate::findings::checks::status::fail_if_incomplete;
 use crate::findings::vulnerabilities::anchore::{not_checked_placeholder, vulnerability};
 use crate::findings::vulnerabilities::{Class, SelectedFinding, Selection, select_findings};
 use crate::handler::{Handlers, JSON, Response, Serialized, convert, large, unknown};
@@ -132,12 +133,11 @@ async fn get_source_policy_check(
     GetSourcePolicyCheck { source_id: id, query }: GetSourcePolicyCheck,
 ) -> Result<Serialized<SourcePolicyEvaluation>, AppError> {
     let CheckSourceQuery { policy_id, kedge_allow_incomplete } = query;
-    let feeds = RequiredFeeds::read(cx, kedge_allow_incomplete).await?;
     let source = find_source(cx, caller, &id).await?;
     let mut verdict =
         cx.system().evaluator().evaluate_source(&source, policy_id.as_deref()).await?;
-    feeds.enforce(&mut verdict.detail, &verdict.policy);
-    verdict.detail.problems.extend(stale_feeds::warning(cx, &source).await?);
+    OldData::read(cx, &source, &verdict.policy, Spared::Nothing).await?.add_to(&mut verdict.detail);
+    fail_if_incomplete(&mut verdict.detail, kedge_allow_incomplete);
 
     let evaluation = move || {
         let detail = verdict.detail;
@@ -279,9 +279,10 @@ async fn get_source_vulnerabilities(
     let selection = Selection { class, vendor_only: will_not_fix == Some(false), base: None };
     let (source, sbom) = load_source_sbom(cx, caller, &id).await?;
     let matches = cx.system().matcher().findings(&source, None, Arc::clone(&sbom)).await?;
-    let gaps = kedge_artifact::not_checked::not_checked(&matches.gaps(&sbom));
     let selected = select_findings(&source, &matches, &Matches::default(), &selection);
     let stale_feed = cx.system().evaluator().stale_feed(&source).await?;
+    let mut gaps = kedge_artifact::not_checked::not_checked(&matches.gaps(&sbom));
+    gaps.extend(stale_feeds::gaps(cx, stale_feed.as_ref()));
     let with_descriptions = include_vuln_description.unwrap_or(false);
     let response = move || {
         let all = &matches.findings;

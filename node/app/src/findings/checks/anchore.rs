@@ -4,7 +4,8 @@ use crate::Context;
 use crate::assets::builds;
 use crate::error::AppError;
 use crate::findings::checks;
-use crate::findings::checks::required_feeds::RequiredFeeds;
+use crate::findings::checks::stale_feeds::Spared;
+use crate::findings::checks::status::fail_if_incomplete;
 use crate::findings::checks::{CheckInput, ImageEvaluations, PolicyFinding, Verdict};
 use crate::handler::{Handlers, Serialized, convert, large};
 use crate::identity::Identity;
@@ -167,14 +168,19 @@ async fn get_image_policy_check_by_digest(
         history: history.unwrap_or(false),
         interactive: interactive.unwrap_or(false),
         base: base_digest,
+        // Anchore's admission controller uses this route, and reads only the status.
+        spared: if kedge_allow_incomplete == Some(true) {
+            Spared::Nothing
+        } else {
+            Spared::Deployed
+        },
     };
     // The reservation must last until the response is serialized.
     let memory = checks::verdict_memory(cx);
-    let feeds = RequiredFeeds::read(cx, kedge_allow_incomplete).await?;
     let mut checked = checks::check_image(cx, caller, &digest, &input, &memory).await?;
     if let Some(newest) = checked.evaluations.first_mut() {
         let recorded = (input.history && newest.detail.passed).then(|| newest.clone());
-        feeds.enforce(&mut newest.detail, &newest.policy);
+        fail_if_incomplete(&mut newest.detail, kedge_allow_incomplete);
 
         // A history keeps the verdict as it was recorded, after the present answer.
         if let Some(recorded) = recorded.filter(|_| !newest.detail.passed) {

@@ -64,7 +64,7 @@ async fn query_images_by_vulnerability(
         scope: namespace,
         package: affected_package,
         min_severity: parse_severity(minimum_severity.as_deref())?,
-        omit_wont_fix: vendor_only.unwrap_or(true),
+        omit_wont_fix: vendor_only.unwrap_or(false),
         include_waived: include_suppressed.unwrap_or(false),
     };
     check_query(cx, &query).await?;

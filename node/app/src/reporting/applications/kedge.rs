@@ -15,6 +15,7 @@ use crate::limits::VERSION_MEMBER_CONCURRENCY;
 use crate::system::generations::kedge::feed_age;
 use futures::stream::{StreamExt as _, TryStreamExt as _};
 use kedge_actors::checks::joined::Vulnerability;
+use kedge_actors::feeds::age::FeedAge;
 use kedge_api::kedge::applications as api;
 use kedge_api::kedge::applications::{
     ComposeVersion, GetVersionComposition, GetVersionFindings, GetVersionPackages,
@@ -22,11 +23,12 @@ use kedge_api::kedge::applications::{
 };
 use kedge_api::kedge::findings::convert::not_checked;
 use kedge_artifact::finding::display_id;
+use kedge_artifact::not_checked::NotChecked;
+use kedge_assess::{Evidence, Gate, GateResult};
 use kedge_model::application::Artifact;
 use kedge_model::build::Change;
 use kedge_model::evaluation::Action;
 use kedge_model::permission::Permission;
-use kedge_policy::Outcome;
 use kedge_state::application::ArtifactTarget;
 
 pub(crate) fn handlers() -> Handlers<Operations> {
@@ -149,11 +151,17 @@ fn finding_to_api(MergedFinding { finding, members }: &MergedFinding<'_>) -> api
     }
 }
 
-fn findings_to_api(findings: &VersionFindings) -> api::VersionFindings {
+/// `expired` has each member's gap for old data.
+fn findings_to_api(
+    findings: &VersionFindings,
+    expired: &[Vec<NotChecked>],
+) -> api::VersionFindings {
     let gaps = findings.by_member.iter().enumerate().filter_map(|(index, result)| {
-        let gaps = not_checked(
+        let mut gaps = not_checked(
             result.as_ref().map_or(&findings.composition.members[index].gaps, |it| &it.not_checked),
         );
+        gaps.extend(not_checked(&expired[index]));
+
         let is_gap = result.is_none() || !gaps.is_empty();
         is_gap.then(|| api::MemberGap { member: index_to_api(index), gaps })
     });
@@ -174,9 +182,18 @@ async fn get_version_findings(
     let composition = load_composition(cx, caller, &application, &version)?;
     let composition = with_other_platforms(cx, composition).await?;
 
-    let stale_feed = results::stale_feed(cx, &composition).await?.map(feed_age);
+    let ages = results::stale_feeds(cx, &composition).await?;
+    let expired: Vec<_> =
+        ages.iter().map(|age| checks::stale_feeds::gaps(cx, age.as_ref())).collect();
+    let stale_feed = oldest(ages);
+
     let findings = results::load_findings(cx, composition).await?;
-    large(move || Ok(api::VersionFindings { stale_feed, ..findings_to_api(&findings) })).await
+    large(move || Ok(api::VersionFindings { stale_feed, ..findings_to_api(&findings, &expired) }))
+        .await
+}
+
+fn oldest(ages: Vec<Option<FeedAge>>) -> Option<kedge_api::kedge::generations::FeedAge> {
+    ages.into_iter().flatten().min_by_key(|age| age.fetched).map(feed_age)
 }
 
 async fn get_version_packages(
@@ -237,15 +254,16 @@ async fn get_version_verdict(
         verdict: Some(verdict.outcome.as_str().to_owned()),
         name: verdict.name.clone(),
         at: verdict.at,
-        not_checked: not_checked(&verdict.not_checked),
+        not_checked: not_checked(&verdict.evidence.verdict_gaps),
     };
+    let assets: Vec<Evidence> = verdicts.iter().map(|verdict| verdict.evidence.clone()).collect();
     let outcome = verdicts.iter().map(|verdict| verdict.outcome).max();
     let worst = verdicts.iter().filter_map(|verdict| verdict.action).max();
     Ok(api::VersionVerdict {
         composition: composition_to_api(&composition),
-        stale_feed: results::stale_feed(cx, &composition).await?.map(feed_age),
+        stale_feed: oldest(results::stale_feeds(cx, &composition).await?),
         policy_id,
-        passed: matches!(outcome, Some(Outcome::Go | Outcome::Warn)),
+        passed: Gate::of_policy().decide(&assets) == GateResult::Passed,
         verdict: outcome.map(|outcome| outcome.as_str().to_owned()),
         action: worst.map(action_name),
         verdicts: verdicts.iter().enumerate().map(verdict_to_api).collect(),

@@ -3,15 +3,16 @@
 use super::{Composition, Member};
 use crate::error::AppError;
 use crate::findings::checks;
+use crate::findings::checks::stale_feeds::{OldData, Spared};
 use crate::limits::VERSION_MEMBER_CONCURRENCY;
 use crate::{Context, blocking};
 use futures::stream::{StreamExt as _, TryStreamExt as _};
 use kedge_actors::checks::evaluator::action;
 use kedge_actors::checks::joined::{ImageFindings, PackageFinding};
 use kedge_actors::feeds::age::FeedAge;
-use kedge_artifact::not_checked::NotChecked;
 use kedge_artifact::sbom::Sbom;
 use kedge_artifact::time::Timestamp;
+use kedge_assess::Evidence;
 use kedge_model::evaluation::Action;
 use kedge_policy::Outcome;
 use kedge_sbom::correct::relicensed;
@@ -72,8 +73,7 @@ pub(super) struct MemberVerdict {
     /// The name that the member was evaluated under.
     pub name: Option<String>,
     pub at: Option<Timestamp>,
-    /// The gaps in the evaluation. A CI gate does not pass with a gap.
-    pub not_checked: Vec<NotChecked>,
+    pub evidence: Evidence,
 }
 
 pub(super) async fn load_findings(
@@ -92,18 +92,19 @@ pub(super) async fn load_findings(
     Ok(VersionFindings { composition, by_member: by_member.collect() })
 }
 
-/// Returns the oldest stale feed that any member needs.
-pub(super) async fn stale_feed(
+/// Returns, for each member, the oldest stale feed that it needs.
+pub(super) async fn stale_feeds(
     cx: &Context,
     composition: &Composition,
-) -> Result<Option<FeedAge>, AppError> {
-    let mut stale = Vec::new();
+) -> Result<Vec<Option<FeedAge>>, AppError> {
+    let mut ages = Vec::new();
     for member in &composition.members {
-        if let Some(asset) = member.asset() {
-            stale.extend(cx.system().evaluator().stale_feed(&*asset).await?);
-        }
+        ages.push(match member.asset() {
+            Some(asset) => cx.system().evaluator().stale_feed(&*asset).await?,
+            None => None,
+        });
     }
-    Ok(stale.into_iter().min_by_key(|age| age.fetched))
+    Ok(ages)
 }
 
 /// Returns each member's SBOM, or `None` for a member that is missing or not analyzed.
@@ -157,14 +158,21 @@ pub(super) async fn evaluate_member(
     let evaluator = cx.system().evaluator();
     let (name, detail, at) = match &member.target {
         ArtifactTarget::Source(source) => {
-            let detail = evaluator.evaluate_source(source, Some(policy)).await?.detail;
-            let at = detail.evaluated_at;
-            (source.name.to_string(), detail, at)
+            let mut verdict = evaluator.evaluate_source(source, Some(policy)).await?;
+            let old_data = OldData::read(cx, &**source, &verdict.policy, Spared::Nothing).await?;
+            old_data.add_to(&mut verdict.detail);
+
+            let at = verdict.detail.evaluated_at;
+            (source.name.to_string(), verdict.detail, at)
         }
         ArtifactTarget::Image(image) if image.result.is_some() => {
             let tag = evaluator.worst_tag(image, member.tags.clone(), policy).await?;
             let tag = tag.unwrap_or_default();
-            let verdict = evaluator.check(image, &tag, policy, &checks::verdict_memory(cx)).await?;
+            let mut verdict =
+                evaluator.check(image, &tag, policy, &checks::verdict_memory(cx)).await?;
+            let old_data = OldData::read(cx, &**image, &verdict.policy, Spared::Nothing).await?;
+            old_data.add_to(&mut verdict.detail);
+
             (member.qualified(&tag), verdict.detail, verdict.evaluation.at)
         }
         ArtifactTarget::Image(_) | ArtifactTarget::Missing => {
@@ -174,7 +182,7 @@ pub(super) async fn evaluate_member(
                 action: None,
                 name: None,
                 at: None,
-                not_checked: member.gaps.clone(),
+                evidence: Evidence { verdict_gaps: member.gaps.clone(), ..Evidence::default() },
             });
         }
     };
@@ -184,7 +192,7 @@ pub(super) async fn evaluate_member(
         action: Some(action(detail.final_action)),
         name: Some(name),
         at: Some(at),
-        not_checked: detail.not_checked(),
+        evidence: Evidence::from(&detail),
     })
 }
 

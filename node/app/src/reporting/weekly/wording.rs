@@ -224,7 +224,13 @@ mod tests {
     #[test]
     fn only_a_stale_feed_has_a_warning() {
         let (feed, scope) = ("alpine".to_owned(), "alpine:3.9".to_owned());
-        let age = FeedAge { feed, scope, fetched: Timestamp(1_798_006_911_000), is_stale: true };
+        let age = FeedAge {
+            feed,
+            scope,
+            fetched: Timestamp(1_798_006_911_000),
+            is_stale: true,
+            expires_at: None,
+        };
         assert!(stale_feed(&age).unwrap().contains("alpine feed was last fetched on 2026-12-23"));
         assert_eq!(stale_feed(&FeedAge { is_stale: false, ..age }), None);
     }

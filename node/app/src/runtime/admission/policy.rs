@@ -3,13 +3,16 @@
 use super::advice::StoppedImage;
 use super::evaluate::{PlatformResult, Progress, ReviewContext};
 use super::rules::rule_policy;
-use super::summary::{VerdictSummary, summarize};
+use super::summary::{VerdictSummary, summarize, truncate};
 use super::written_tag::WrittenTag;
 use crate::Context;
 use crate::error::AppError;
-use crate::findings::checks::{image_names, stale_feeds};
+use crate::findings::checks::image_names;
+use crate::findings::checks::stale_feeds::{OldData, Spared};
 use kedge_actors::signatures::Location;
+use kedge_artifact::not_checked::{NotChecked, not_checked};
 use kedge_artifact::reference::Reference;
+use kedge_assess::{Gate, GateResult};
 use kedge_model::admission::{Mode, Rule};
 use kedge_model::evaluation::Evaluation;
 use kedge_model::image::Image;
@@ -151,27 +154,45 @@ async fn apply_policy(
         }
     }
 
-    let stale = stale_feeds::warning(cx, image).await?.map(|warning| warning.details);
-    let reason = format!("policy {}: {}", policy.name, summary.reason);
+    let old_data = OldData::read(cx, image, &compiled, Spared::Deployed).await?;
+    let mut result = platform_result(&summary, old_data, &policy.name, rule);
 
-    // Kubernetes truncates a warning, so the old data comes first.
-    let warning = stale.iter().chain([&reason]).cloned().collect::<Vec<_>>().join("; ");
+    if !is_confirmed && matches!(result, PlatformResult::Passed(_)) {
+        let reason = "the node has no quorum, so it cannot confirm that the signers are current";
+        result = PlatformResult::Unknown(reason.to_owned());
+    }
+    Ok((result, Some(verdict)))
+}
 
-    let result = match summary.action {
-        Some(Action::Go | Action::Warn) if !is_confirmed => PlatformResult::Unknown(
-            "the node has no quorum, so it cannot confirm that the signers are current".to_owned(),
-        ),
-        Some(Action::Go) => PlatformResult::Passed(stale),
-        Some(Action::Warn) => PlatformResult::Passed(Some(warning)),
-        Some(Action::Stop) => match &summary.gap {
+fn platform_result(
+    summary: &VerdictSummary,
+    old_data: OldData,
+    policy: &str,
+    rule: &Rule,
+) -> PlatformResult {
+    let mut evidence = summary.evidence.clone();
+    evidence.verdict_gaps.extend(not_checked(&old_data.gap.filter(|_| !summary.is_listed)));
+
+    let reason = format!("policy {policy}: {}", summary.reason);
+    let describe = |gap: &NotChecked| truncate(&format!("not checked: {gap}"));
+
+    match Gate::of_policy().decide(&[evidence]) {
+        GateResult::Passed if summary.evidence.action == Some(Action::Warn) => {
+            // Kubernetes truncates a warning, so the old data comes first.
+            let parts: Vec<String> = old_data.warning.into_iter().chain([reason]).collect();
+            PlatformResult::Passed(Some(parts.join("; ")))
+        }
+        GateResult::Passed => PlatformResult::Passed(old_data.warning),
+        GateResult::Failed { gaps, .. } => match gaps.first() {
             Some(gap) if rule.unknown > rule.failed => {
-                PlatformResult::FailedAndUnknown(format!("{reason}; {gap}"))
+                PlatformResult::FailedAndUnknown(format!("{reason}; {}", describe(gap)))
             }
             Some(_) | None => PlatformResult::Failed(reason),
         },
-        None => PlatformResult::Unknown(reason),
-    };
-    Ok((result, Some(verdict)))
+        GateResult::Incomplete { gaps } => {
+            PlatformResult::Unknown(format!("policy {policy}: {}", describe(&gaps[0])))
+        }
+    }
 }
 
 /// Summarizes the stored verdict if it is current, and otherwise evaluates the policy.

@@ -11,12 +11,16 @@ use crate::runtime::admission::authenticate_webhook;
 use crate::runtime::admission::evaluate::{ImageResult, ReviewContext, evaluate_image};
 use crate::runtime::admission::rules::matches_any;
 use crate::runtime::admission::workload::{Workload, find_replacements};
+use crate::system::probes;
 use futures::{FutureExt as _, StreamExt as _, stream};
 use kedge_model::admission::{Decision, Mode, Outcome, Pin, Webhook};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::Instant;
+
+const NO_QUORUM_WARNING: &str =
+    "the kedge node has no quorum, so its policy and data may be outdated";
 
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum Review {
@@ -60,6 +64,8 @@ pub(super) struct ReviewResult {
     pub replacements: Vec<(String, String)>,
     /// The pinned references from rules that pin only as a dry run.
     pub would_pin: Vec<String>,
+    /// Whether the node decided without knowing that its state is current.
+    pub lacks_quorum: bool,
 }
 
 impl ReviewResult {
@@ -71,6 +77,7 @@ impl ReviewResult {
             digests: Vec::new(),
             replacements: Vec::new(),
             would_pin: Vec::new(),
+            lacks_quorum: false,
         }
     }
 }
@@ -114,7 +121,7 @@ fn pinned_references(results: &[ImageResult], mode: Pin) -> BTreeMap<String, Str
     pinned.collect()
 }
 
-fn combine(results: &[ImageResult], review: &Review) -> ReviewResult {
+fn combine(results: &[ImageResult], review: &Review, lacks_quorum: bool) -> ReviewResult {
     let outcome = results.iter().map(|result| result.outcome).max().unwrap_or(Outcome::Allow);
     let replacements = match review {
         Review::Object { object, is_pinning: true, .. } if outcome < Outcome::Block => {
@@ -129,16 +136,19 @@ fn combine(results: &[ImageResult], review: &Review) -> ReviewResult {
     };
     let with_outcome =
         |outcome: Outcome| results.iter().filter(move |result| result.outcome == outcome);
+    let unconfirmed = lacks_quorum.then(|| NO_QUORUM_WARNING.to_owned());
+
     ReviewResult {
         outcome,
         reason: with_outcome(Outcome::Block).map(line).collect::<Vec<_>>().join("; "),
-        warnings: with_outcome(Outcome::Warn).map(line).collect(),
+        warnings: unconfirmed.into_iter().chain(with_outcome(Outcome::Warn).map(line)).collect(),
         digests: results
             .iter()
             .filter_map(|result| Some((result.image.clone(), result.digest?.to_string())))
             .collect(),
         replacements,
         would_pin: pinned_references(results, Pin::DryRun).into_values().collect(),
+        lacks_quorum,
     }
 }
 
@@ -151,9 +161,11 @@ pub(super) async fn evaluate_review(
     review: Review,
     timeout: Option<Duration>,
 ) -> Result<ReviewResult, AppError> {
-    let webhook = authenticate_webhook(cx, account, name, key)?;
     let timeout = timeout.unwrap_or(ADMISSION_WAIT).min(ADMISSION_WAIT);
     let deadline = Instant::now() + timeout.saturating_sub(ADMISSION_MARGIN);
+
+    let lacks_quorum = !probes::confirm_quorum(cx, timeout / 4).await;
+    let webhook = authenticate_webhook(cx, account, name, key)?;
     let (workload, is_dry_run) = read_workload(&review);
     if workload.is_truncated {
         // Fail closed, because some images would not be evaluated.
@@ -179,7 +191,7 @@ pub(super) async fn evaluate_review(
     }
     let results: Vec<ImageResult> =
         stream::iter(futures).buffered(ADMISSION_CONCURRENCY_MAX).collect().await;
-    let mut combined = combine(&results, &review);
+    let mut combined = combine(&results, &review, lacks_quorum);
     let is_pinning = matches!(review, Review::Object { is_pinning: true, .. });
     if is_pinning {
         combined.warnings.clear();
@@ -314,7 +326,7 @@ mod tests {
             analyzed: None,
             verdicts: Vec::new(),
         };
-        let combine = |results: &[ImageResult]| combine(results, &pod_review("a"));
+        let combine = |results: &[ImageResult]| combine(results, &pod_review("a"), false);
         let all = [
             image_result("a", Outcome::Allow),
             image_result("b", Outcome::Block),
@@ -350,14 +362,17 @@ mod tests {
             verdicts: Vec::new(),
         };
         let pinned = format!("a:1@{digest}");
-        let on = combine(&[image_result(Pin::On, Outcome::Warn)], &pod_review("a:1"));
+        let on = combine(&[image_result(Pin::On, Outcome::Warn)], &pod_review("a:1"), false);
         let pointer = "/spec/containers/0/image".to_owned();
         assert_eq!(on.replacements, [(pointer, pinned.clone())]);
-        let dry = combine(&[image_result(Pin::DryRun, Outcome::Allow)], &pod_review("a:1"));
+        let dry = combine(&[image_result(Pin::DryRun, Outcome::Allow)], &pod_review("a:1"), false);
         assert_eq!((dry.replacements, dry.would_pin), (Vec::new(), vec![pinned]));
         let blocked =
             ImageResult { image: "b".to_owned(), ..image_result(Pin::Off, Outcome::Block) };
         let all = [image_result(Pin::On, Outcome::Allow), blocked];
-        assert!(combine(&all, &pod_review("a:1")).replacements.is_empty(), "the pod is blocked");
+        assert!(
+            combine(&all, &pod_review("a:1"), false).replacements.is_empty(),
+            "the pod is blocked"
+        );
     }
 }

@@ -2,29 +2,22 @@
 
 use crate::findings::signatures::lacks_signature;
 use crate::limits::{REASON_CHARS_MAX, REASON_FINDINGS_MAX};
-use kedge_policy::Outcome;
+use kedge_assess::Evidence;
 use kedge_policy::evaluation::{FinalReason, with_cve};
 use kedge_policy::{Action, Evaluation};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct VerdictSummary {
-    /// `None` if a gap makes the verdict inconclusive.
-    pub(super) action: Option<Action>,
+    pub(super) evidence: Evidence,
+    /// The first findings that caused the verdict's action.
     pub(super) reason: String,
     pub(super) lacks_signature: bool,
-    /// Describes the first part of the image that was not checked.
-    pub(super) gap: Option<String>,
+    /// Whether the image lists decided, so that no gap can change the verdict.
+    pub(super) is_listed: bool,
 }
 
-/// Returns the verdict's action, and the first findings that caused it as the reason.
 pub(super) fn summarize(verdict: &Evaluation) -> VerdictSummary {
     let action = verdict.final_action;
-    let gap = verdict.not_checked().first().map(|first| truncate(&format!("not checked: {first}")));
-    if verdict.outcome() == Outcome::Incomplete
-        && let Some(reason) = gap.clone()
-    {
-        return VerdictSummary { action: None, reason, lacks_signature: false, gap };
-    }
     let deciding = || {
         verdict.findings.iter().filter(|finding| finding.action == action && !finding.allowlisted)
     };
@@ -51,7 +44,13 @@ pub(super) fn summarize(verdict: &Evaluation) -> VerdictSummary {
             format!("{}{more}", first.join("; "))
         }
     };
-    VerdictSummary { action: Some(action), reason, lacks_signature: lacks_signature(verdict), gap }
+
+    VerdictSummary {
+        evidence: Evidence::from(verdict),
+        reason,
+        lacks_signature: lacks_signature(verdict),
+        is_listed: verdict.final_action_reason != FinalReason::PolicyEvaluation,
+    }
 }
 
 pub(super) fn denial_reason(entry: &str) -> String {

@@ -7,6 +7,7 @@
 use kedge_artifact::advisory::{FixState, SeverityRank};
 use kedge_artifact::digest::Digest;
 use kedge_artifact::finding::Finding;
+use kedge_assess::{Evidence, Gate, GateResult};
 use kedge_policy::Action;
 use kedge_policy::evaluation::{Evaluation, PolicyFinding};
 use kedge_policy::gates::vulnerabilities::trigger_id;
@@ -41,7 +42,7 @@ pub(super) fn message_id(message: &str) -> String {
 }
 
 pub(super) fn by_advisories(findings: &[Finding]) -> Rating {
-    let severities = findings.iter().map(|finding| Some(finding.severity)).collect();
+    let severities = findings.iter().map(|finding| Some(finding.ranked_severity())).collect();
     Rating { severities, ..Rating::default() }
 }
 
@@ -57,9 +58,14 @@ pub(super) fn hide_wont_fix(rating: &mut Rating, findings: &[Finding]) {
 /// Limits findings to high, so that a threshold of "critical" in Harbor blocks the same images as
 /// the policy.
 pub(super) fn by_verdict(findings: &[Finding], verdict: &Evaluation) -> Rating {
-    let severities = findings.iter().map(|it| Some(it.severity.min(SeverityRank::High))).collect();
+    let severities =
+        findings.iter().map(|it| Some(it.ranked_severity().min(SeverityRank::High))).collect();
 
-    let is_stopped = verdict.final_action == Action::Stop;
+    let (is_stopped, gaps) = match Gate::of_policy().decide(&[Evidence::from(verdict)]) {
+        GateResult::Passed => (false, Vec::new()),
+        GateResult::Failed { gaps, .. } => (true, gaps),
+        GateResult::Incomplete { gaps } => (false, gaps),
+    };
     let stopping = |it: &&PolicyFinding| is_stopped && it.action == Action::Stop && !it.allowlisted;
     let results: Vec<&PolicyFinding> = verdict.findings.iter().filter(stopping).collect();
     let triggers: HashSet<&str> = results.iter().map(|it| it.trigger_id.as_str()).collect();
@@ -91,7 +97,7 @@ pub(super) fn by_verdict(findings: &[Finding], verdict: &Evaluation) -> Rating {
         });
     }
     // Harbor allows unknown severities, but an incomplete evaluation must not pass.
-    if let Some(first) = verdict.not_checked().first() {
+    if let Some(first) = gaps.first() {
         stops.push(Stop {
             gate: "policy".to_owned(),
             trigger: "not_checked".to_owned(),

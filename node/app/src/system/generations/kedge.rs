@@ -60,8 +60,8 @@ fn api_status(status: GenerationState) -> FeedStatus {
 }
 
 pub(crate) fn feed_age(age: age::FeedAge) -> FeedAge {
-    let age::FeedAge { feed, scope, fetched, is_stale } = age;
-    FeedAge { feed, scope, fetched, is_stale }
+    let age::FeedAge { feed, scope, fetched, is_stale, expires_at } = age;
+    FeedAge { feed, scope, fetched, is_stale, expires_at }
 }
 
 /// Returns the oldest feed that the account's images need.

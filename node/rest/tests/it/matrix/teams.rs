@@ -60,7 +60,7 @@ async fn decide(world: &World, user: User, filter: &str, scope: &str) -> Answer 
 async fn call(world: &World, user: User, route: &Route, path: &str) -> Answer {
     let is_check = route.path.starts_with(IMAGE) && route.path.ends_with("/check");
     let query = match route.path {
-        _ if is_check => format!("?tag={BLUE_TAG}"),
+        _ if is_check || route.path.ends_with("/tag-images") => format!("?tag={BLUE_TAG}"),
         "/kedge/v1/images/{image_digest}/changes" => {
             format!("?from={}", path.split('/').nth(4).unwrap())
         }

@@ -1,6 +1,6 @@
 //! Chainguard's OSV v3 archive.
 
-use super::{CLEAN, CVE, dataset, encode, findings, gaps, package, scan};
+use super::{CVE, dataset, encode, findings, gaps, package, scan};
 use crate::support::{advisories, gzip, read, tar};
 use kedge_artifact::package::{Package, PackageKind, SourcePackage};
 use kedge_feeds::dataset::Dataset;
@@ -78,12 +78,11 @@ fn components_are_merged_in_any_order() {
 }
 
 #[test]
-fn an_unreviewed_detection_is_under_investigation() {
+fn an_unreviewed_detection_is_a_finding() {
     let matches =
         scan(&wolfi(&[record("widget", "x86_64", "detection")]), WOLFI, apk("widget", None));
 
-    assert_eq!(super::lines(&matches), CLEAN);
-    assert_eq!(matches.suppressed[0].rule, "under_investigation");
+    assert_eq!(super::lines(&matches), ["CVE-2030-0001 unknown Unknown"]);
 }
 
 #[test]

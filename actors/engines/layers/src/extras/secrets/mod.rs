@@ -1,4 +1,4 @@
-//! Searches files for leaked credentials.
+//! Searches files and image configurations for leaked credentials.
 //!
 //! `rules` loads the rules from `data/secrets.toml`. A rule has keywords and a regular expression
 //! that is anchored at a keyword. `scan` finds all keywords with one automaton and runs an
@@ -11,9 +11,11 @@
 //! the hash.
 
 mod check;
+mod config;
 mod rules;
 mod scan;
 
+pub use config::in_config;
 pub use rules::{Rule, RulesError, SecretSearch};
 pub(crate) use scan::{Scan, ScanExtent};
 
