@@ -263,13 +263,14 @@ fn a_gate_asks_again_for_documents_that_an_earlier_scan_did_not_find() {
 }
 
 #[test]
-fn a_mirror_without_nvd_has_a_gap_unless_nvd_is_disabled() {
+fn a_mirror_without_nvd_has_a_gap() {
     let scanner = Scanner::new([secdb(), kev()].concat());
     let run = scanner.scan(ALPINE, &["--fail-on", "high"]);
     assert!(run.code == 1 && run.stderr.contains("if a mirror omits NVD"), "{run:?}");
 
-    scanner.home.ok(&["db", "update", "--driver", "alpine", "--driver", "kev", "--disable", "nvd"]);
-    assert_eq!(scanner.scan(ALPINE, &["--fail-on", "high"]).code, 0);
+    let accepted =
+        scanner.scan(ALPINE, &["--fail-on", "high", "--allow-incomplete=ratings_missing"]);
+    assert_eq!(accepted.code, 0, "{accepted:?}");
 }
 
 #[test]

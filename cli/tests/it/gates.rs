@@ -90,7 +90,7 @@ impl Site {
     async fn start() -> Self {
         let node = TestNode::start().await;
         write_feeds(&node.path("mirror"));
-        node.sync_feeds().await;
+        node.sync_without_nvd().await;
 
         let registry = FakeRegistry::open().await;
         node.admin
@@ -102,7 +102,17 @@ impl Site {
         home.set("KEDGE_URL", node.admin.base());
         home.set("KEDGE_USERNAME", "admin");
         home.set("KEDGE_PASSWORD", PASSWORD);
-        home.ok(&["db", "update", "--mirror", node.path("mirror").to_str().unwrap(), "--offline"]);
+
+        let mirror = node.path("mirror");
+        home.ok(&[
+            "db",
+            "update",
+            "--mirror",
+            mirror.to_str().unwrap(),
+            "--offline",
+            "--disable",
+            "nvd",
+        ]);
         Self { node, registry, home }
     }
 

@@ -18,7 +18,7 @@ pub(crate) fn home(records: &[(&str, &str, &str)]) -> Home {
         fs::create_dir_all(&directory).unwrap();
         fs::write(directory.join(format!("{id}.json")), record.to_string()).unwrap();
     }
-    home.ok(&["db", "update", "--mirror", "mirror", "--offline"]);
+    home.ok(&["db", "update", "--mirror", "mirror", "--offline", "--disable", "nvd"]);
     home
 }
 

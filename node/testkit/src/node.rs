@@ -121,6 +121,13 @@ impl TestNode {
         assert_eq!(answer.status, StatusCode::OK, "{}", answer.text);
     }
 
+    /// Disables NVD, which the mirror lacks, so that an unrated finding is no gap.
+    pub async fn sync_without_nvd(&self) {
+        let disabled = serde_json::json!({"enabled": false});
+        self.admin.put("/kedge/v1/feeds/drivers/nvd", &disabled).await.ok();
+        self.sync_feeds().await;
+    }
+
     /// Adds an image, waits for its analysis to finish and returns the image.
     pub async fn analyze(&self, pull_string: &str) -> Value {
         let body = serde_json::json!({"source": {"tag": {"pull_string": pull_string}}});

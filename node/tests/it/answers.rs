@@ -97,7 +97,7 @@ async fn an_uploaded_rule_for_exploited_vulnerabilities_covers_unrated_ones() {
     let tracker = node.path("mirror/security-tracker.debian.org/tracker/data/json");
     let unrated = std::fs::read_to_string(&tracker).unwrap().replace("high", "not yet assigned");
     std::fs::write(tracker, unrated).unwrap();
-    node.sync_feeds().await;
+    node.sync_without_nvd().await;
     let digest = add_debian(&node, &registry).await;
     let policy = |id: &str, more: &[(&str, &str)]| {
         let fixed = [("package_type", "all"), ("known_exploited_vulnerability", "true")];

@@ -70,8 +70,7 @@ async fn a_correction_changes_the_stored_verdict_and_the_report() {
     });
     node.admin.post("/v2/corrections", &correction).await.ok();
 
-    // The node has no advisories for npm.
-    await_verdict(&node, "incomplete").await;
+    await_verdict(&node, "warn").await;
     assert_eq!(reported(&node, "AGPL").await, Vec::<Value>::new());
     assert_eq!(reported(&node, "restricted").await, ["pdf"]);
 

@@ -210,8 +210,10 @@ impl FeedSync {
         // Detects a feed that was missing from the previous generation and that the mirror does not
         // have.
         let is_withdrawn = |feed: &DriverResult| {
+            let is_of_feed = |missing: &MissingInput| missing.driver == feed.driver;
             matches!(feed.state, DriverState::Absent { .. })
-                && self.previous_missing.iter().any(|missing| missing.driver == feed.driver)
+                && self.previous_missing.iter().any(is_of_feed)
+                && !self.state.lock().missing.iter().any(is_of_feed)
         };
         let has_dropped_feed = self.has_dropped_feed || drivers.iter().any(is_withdrawn);
         // A new gap must be recorded even if nothing else has changed.

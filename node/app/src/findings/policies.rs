@@ -219,7 +219,7 @@ mod tests {
         let mut document = kedge_policy::default::default_policy();
         assert!(check_cluster_version(&document, 27).is_err());
 
-        document.rule_sets.clear();
+        document.rule_sets.iter_mut().for_each(|set| set.rules.truncate(1));
         assert!(check_cluster_version(&document, 7).is_ok());
         document.sbom_mappings.push(Value::Null);
         let error = check_cluster_version(&document, 7).unwrap_err();

@@ -149,7 +149,7 @@ async fn under_the_preset_an_old_listing_is_overdue_in_lists_and_gates() {
     let admin = &fixture.node.admin;
     let catalog = fs::read_to_string(fixture.node.path(KEV)).unwrap();
     fs::write(fixture.node.path(KEV), catalog.replace("2030-01-01", "2020-01-01")).unwrap();
-    fixture.node.sync_feeds().await;
+    fixture.node.sync_without_nvd().await;
 
     let policy = crate::model::overdue_policy("overdue");
     post(admin, "/v2/policies", &policy).await;

@@ -185,6 +185,7 @@ async fn finding_reports_cover_all_assets_and_filter_by_team() {
 #[tokio::test]
 async fn every_template_covers_sources_for_callers_who_may_list_them() {
     let fixture = Fixture::start().await;
+    fixture.node.sync_without_nvd().await;
     let role = json!({"permissions": ["listImages", "viewReports"]});
     put(&fixture.node.admin, "/kedge/v1/roles/reporter", &role).await;
     let admin = &fixture.add_account("acme").await;

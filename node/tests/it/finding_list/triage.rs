@@ -396,6 +396,7 @@ async fn a_deleted_team_fails_its_views_and_reports() {
 #[tokio::test]
 async fn an_sbom_has_a_verdict_history_and_reports_a_change() {
     let fixture = Fixture::start().await;
+    fixture.node.sync_without_nvd().await;
     let admin = &fixture.node.admin;
     let firmware = Upload { host: "", name: "firmware", version: "1", packages: &[DJANGO, FLASK] };
     let id = upload(admin, &firmware).await;

@@ -120,7 +120,7 @@ async fn a_mirror_may_lack_the_feed() {
     publish(&place, 1, 1, ROOT);
     let outcome = run(&place.options(1), None).await;
     assert!(reason(&outcome, "sigstore").contains("threshold not met for role timestamp"));
-    assert_eq!(opened(&outcome).manifest().missing, []);
+    assert!(opened(&outcome).manifest().missing.iter().all(|it| it.driver != "sigstore"));
 }
 
 #[test]

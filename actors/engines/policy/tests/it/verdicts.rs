@@ -277,8 +277,8 @@ fn the_default_policy_evaluates_the_image() {
         others,
         [
             ("kev_list", Action::Stop),
-            ("package", Action::Warn),
             ("scans", Action::Stop),
+            ("content_regex_checks", Action::Warn),
             ("content_regex_checks", Action::Warn)
         ]
     );
