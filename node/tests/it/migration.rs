@@ -84,7 +84,7 @@ async fn a_stop_rule_without_evidence_fails_until_the_image_is_added_again() {
 }
 
 #[tokio::test]
-async fn a_stop_rule_without_the_advisories_of_an_ecosystem_fails() {
+async fn a_vulnerability_rule_without_the_advisories_of_an_ecosystem_fails() {
     let node = TestNode::start().await;
     node.sync_feeds().await;
 
@@ -108,6 +108,11 @@ async fn a_stop_rule_without_the_advisories_of_an_ecosystem_fails() {
     );
 
     record["policy"]["rule_sets"][0]["rules"][0]["action"] = json!("WARN");
+    node.admin.put("/v2/policies/p", &record).await.ok();
+    assert_eq!(node.admin.get(&path).await.ok()["evaluations"][0]["status"], "fail");
+
+    record["policy"]["rule_sets"][0]["rules"][0]["gate"] = json!("always");
+    record["policy"]["rule_sets"][0]["rules"][0]["trigger"] = json!("always");
     node.admin.put("/v2/policies/p", &record).await.ok();
     assert_eq!(node.admin.get(&path).await.ok()["evaluations"][0]["status"], "pass");
 }

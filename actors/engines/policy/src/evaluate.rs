@@ -199,9 +199,11 @@ fn evaluate_rules<'a>(
     let Run { findings, problems, policy_gaps: mut gaps, clock, accepts_data_gaps, .. } = run;
     match accepts_data_gaps {
         Some(true) => {}
-        Some(false) => gaps.extend(facts.problems().cloned()),
-        // Missing advisories cannot change a verdict if no blocking rule reads them.
-        None => gaps.extend(facts.sbom.problems.iter().cloned()),
+        // Missing advisories cannot change a verdict if no rule reads them.
+        None if !policy.document().needs_advisories() => {
+            gaps.extend(facts.sbom.problems.iter().cloned())
+        }
+        Some(false) | None => gaps.extend(facts.problems().cloned()),
     }
     RuleResults { action, findings, problems, gaps, validity: clock.validity() }
 }

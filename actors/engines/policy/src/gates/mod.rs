@@ -199,10 +199,12 @@ impl<'a> Rule<'a> {
             return false;
         }
 
-        let name =
-            if gate.name == malware::GATE.name { analyzer::MALWARE } else { analyzer::SECRETS };
-        let mut rows = self.facts.extras.iter().flat_map(|extras| &extras.states);
-        !rows.any(|row| row.name == name && row.state != AnalyzerState::Off)
+        let Some(extras) = self.facts.extras else { return true };
+        if gate.name == malware::GATE.name {
+            // A scanner that has failed still leaves a record.
+            return extras.malware.is_none();
+        }
+        matches!(extras.state(analyzer::SECRETS), AnalyzerState::Off | AnalyzerState::NotRun)
     }
 
     /// Returns an analyzer's results, and the gap if they are incomplete. Fails if the analyzer did

@@ -3,6 +3,7 @@
 use crate::common::{Image, image, policy, rule};
 use crate::gates::{findings, given, made_for, with_ancestors};
 use kedge_artifact::enrichment::Enrichment;
+use kedge_artifact::extras::{State, analyzer};
 use kedge_artifact::problem::Problem;
 use kedge_policy::{Action, DockerfileMode};
 use std::collections::BTreeSet;
@@ -129,6 +130,22 @@ fn missing_data_is_never_a_clean_result() {
         let gaps = evaluation.not_checked();
         assert!(gaps[0].message.contains(&format!("rule 'r' ({gate}/{trigger})")), "{gaps:?}");
     }
+}
+
+#[test]
+fn an_optional_scan_is_a_gap_if_it_has_failed_but_not_for_an_import() {
+    let reason =
+        |image: &Image, gate, trigger| gap_reason(image, gate, trigger, "only_if_enabled=true");
+
+    let mut image = image();
+    let extras = image.extras.as_mut().unwrap();
+    extras.set_state(analyzer::MALWARE, State::NotRun, "");
+    extras.set_state(analyzer::SECRETS, State::NotRun, "");
+    assert!(reason(&image, "malware", "scans").contains("did not run"));
+
+    image.extras.as_mut().unwrap().malware = None;
+    assert_eq!(reason(&image, "malware", "scans"), "");
+    assert_eq!(reason(&image, "secret_scans", "content_regex_checks"), "");
 }
 
 /// There is no gap if the result does not depend on the missing data.
