@@ -363,7 +363,8 @@ def a_source_is_compared_and_follows_anchore(node: Node) -> None:
 
     report = migrate(node)
     assert report["compared_source_count"] == 2, report
-    assert "github.com/acme/shop@new" in [it["tag"] for it in report["verdicts"]], report["verdicts"]
+    summaries = {it["tag"]: it["summary"] for it in report["verdicts"]}
+    assert summaries["github.com/acme/shop@new"] == "warn in Anchore, stop in kedge", summaries
 
     [source] = [it["uuid"] for it in node.get("/v2/sources")["items"] if it["revision"] == "new"]
     assert [it["package"] for it in node.get(f"/v2/sources/{source}/content/npm")["content"]] == ["pdf"]
@@ -426,7 +427,11 @@ def main() -> None:
 
     FAILING_PATHS.clear()
     report = migrate(node)
-    assert report["is_complete"] and report["verdicts"] == [], report["verdicts"]
+    assert report["is_complete"], report
+
+    # The policy maps no source, and the node has no advisories for npm.
+    differing = sorted((it["tag"], it["summary"]) for it in report["verdicts"])
+    assert differing == [(f"github.com/acme/shop@{it}", "go in Anchore, stop in kedge") for it in ("new", "old")], differing
 
     each_fault_stops_for_its_own_rule(node)
     history_is_copied(node)

@@ -67,7 +67,12 @@ impl Loader {
             ),
             estate: Estate::load()?,
         };
+
+        // The samples have their own ratings. An enabled feed without data would be a gap.
+        let disabled = json!({"enabled": false});
+        loader.send_json(Method::PUT, "/kedge/v1/feeds/drivers/nvd", &disabled).await?;
         loader.sync_feeds().await?;
+
         loader.send_json(Method::PUT, "/kedge/v1/team-rules", &loader.estate.team_rules()).await?;
         let builds = json!({"supersede": true});
         loader.send_json(Method::PUT, "/kedge/v1/build-settings", &builds).await?;
