@@ -167,6 +167,9 @@ def main() -> None:
     proxy.mode = "stall"
     process = target.start(*migrate)
     wait_until("half of the images", lambda: proxy.stalled.is_set() or process.poll() is not None)
+    target.import_image(SBOMS[0], f"sha256:{'e' * 64}", "registry.example.com/shop/pipeline:1")
+    wait_until("a message about a pipeline's image", lambda: any("shop/pipeline" in it for it in messages))
+    target.run("-A", "shop", "image", "delete", f"sha256:{'e' * 64}", "--force", "--yes")
     process.kill()
     output, _ = process.communicate()
     proxy.released.set()

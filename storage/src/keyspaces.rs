@@ -365,6 +365,8 @@ keyspaces! {
     ExposureMarks = 0xf9, Account;
     /// Repositories whose exposure was announced, by (account, name).
     AnnouncedRepositories = 0xfa, Account;
+    /// The end of an import's hold, by (account, 0), and the assets that it covers, by (account, 1, digest).
+    ImportHolds = 0xfb, Account;
 }
 
 /// Builds a key component by component.

@@ -3,7 +3,6 @@
 use super::Feeds;
 use crate::runtime::fault::Fault;
 use crate::runtime::shared::blocking;
-use kedge_artifact::advisory::AdvisorySource;
 use kedge_feeds::Source;
 use kedge_matcher::probes;
 use kedge_state::feed;
@@ -21,7 +20,7 @@ impl Feeds {
 
         let is_complete = |name: &String| {
             dataset.manifest().drivers.iter().any(|it| it.name == *name)
-                && !dataset.is_pending(name)
+                && !dataset.manifest().is_incomplete(name)
         };
         let drivers = self.drivers()?.into_iter();
         let public = drivers.filter(|it| it.enabled && is_publisher(&it.name, &it.base_url));

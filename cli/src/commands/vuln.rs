@@ -87,9 +87,6 @@ pub(crate) struct ImagesArgs {
     /// vulnerability
     #[arg(long, aliases = ["exploited", "known-exploited"])]
     kev: bool,
-    /// Has no effect, because findings that the vendor will not fix are always included
-    #[arg(long, hide = true)]
-    all: bool,
     /// Filter by the latest verdict of the active policy
     #[arg(long, value_name = "ACTION", value_parser = verdict_parser())]
     verdict: Option<VerdictAction>,

@@ -196,6 +196,97 @@ fn an_offline_gate_passes_an_unrated_cve_after_a_scan_has_tried_every_source() {
     assert_eq!(offline.code, 0, "{offline:?}");
 }
 
+const CURL: &str = "pkg:apk/alpine/curl@8.5.0-r0?distro=alpine-3.22.0";
+const EXPLOITED_QUERY: &str = "GET /services.nvd.nist.gov/rest/json/cves/2.0?hasKev&startIndex=";
+
+/// A page of NVD's API with one CVE that affects curl.
+fn curl_page(cve: &str, start_index: usize, total: usize) -> Value {
+    let product = json!({
+        "vulnerable": true, "criteria": "cpe:2.3:a:haxx:curl:*:*:*:*:*:*:*:*", "versionEndExcluding": "9.0",
+    });
+    let record = json!({
+        "id": cve, "lastModified": "2030-03-01T00:00:00.000",
+        "configurations": [{"nodes": [{"operator": "OR", "cpeMatch": [product]}]}],
+    });
+    json!({"startIndex": start_index, "totalResults": total, "vulnerabilities": [{"cve": record}]})
+}
+
+fn alpine_with_kev() -> Vec<StubResponse> {
+    let community = json!({"distroversion": "v3.22", "packages": [{"pkg": {"name": "a", "secfixes": {"1-r1": [CVE]}}}]});
+    let community = document("GET /secdb.alpinelinux.org/v3.22/community.json", &community);
+    [secdb(), kev(), vec![community]].concat()
+}
+
+#[test]
+fn an_alpine_scan_fetches_only_the_known_exploited_records_of_nvd() {
+    let pages = vec![
+        document(
+            "GET /services.nvd.nist.gov/rest/json/cves/2.0?hasKev&startIndex=0",
+            &curl_page("CVE-2029-0002", 0, 2),
+        ),
+        document(
+            "GET /services.nvd.nist.gov/rest/json/cves/2.0?hasKev&startIndex=1",
+            &curl_page("CVE-2029-0001", 1, 2),
+        ),
+    ];
+    let scanner = Scanner::new([alpine_with_kev(), pages, nvd()].concat());
+
+    for flags in [&["--fail-on-kev"][..], &["--fail-on-kev"], &["--fail-on-kev", "--offline"]] {
+        let run = scanner.scan(CURL, flags);
+        assert_eq!(run.code, 2, "{run:?}");
+        assert_eq!(severities(&run).len(), 1);
+    }
+
+    let expected = [0, 1].map(|start| format!("{EXPLOITED_QUERY}{start}"));
+    assert_eq!(scanner.requests("nvd.nist.gov"), expected);
+}
+
+#[test]
+fn a_mirror_that_ignores_the_query_for_known_exploited_records_is_read_by_year() {
+    let documents = vec![
+        document(EXPLOITED_QUERY, &curl_page("CVE-2029-0002", 0, 400_000)),
+        document(
+            "GET /nvd.nist.gov/feeds/json/cve/2.0/nvdcve-2.0-2029",
+            &curl_page("CVE-2029-0001", 0, 1),
+        ),
+    ];
+    let scanner = Scanner::new([alpine_with_kev(), documents, nvd()].concat());
+
+    let run = scanner.scan(CURL, &["--fail-on-kev"]);
+
+    assert_eq!(run.code, 2, "{run:?}");
+    assert_eq!(scanner.requests("nvdcve-2.0-2030"), [""; 0]);
+}
+
+#[test]
+fn an_alpine_gate_without_nvd_is_incomplete_until_the_feed_is_disabled() {
+    let scanner = Scanner::new(alpine_with_kev());
+    let incomplete = scanner.scan(CURL, &["--fail-on-kev"]);
+    assert_eq!(incomplete.code, 1, "{incomplete:?}");
+    assert!(incomplete.stderr.contains("that Alpine has not fixed"), "{incomplete:?}");
+
+    scanner.home.ok(&["db", "update", "--driver", "kev", "--disable", "nvd"]);
+    let request_count = scanner.requests("nvd.nist.gov").len();
+    let passed = scanner.scan(CURL, &["--fail-on-kev"]);
+
+    assert_eq!(passed.code, 0, "{passed:?}");
+    assert_eq!(scanner.requests("nvd.nist.gov").len(), request_count);
+}
+
+#[test]
+fn a_go_gate_is_incomplete_if_the_mirror_lacks_the_malware_records() {
+    let ranges = json!([{"type": "SEMVER", "events": [{"introduced": "0"}]}]);
+    let affected =
+        json!({"package": {"ecosystem": "Go", "name": "example.org/other"}, "ranges": ranges});
+    let record = json!({"id": "GO-2030-0001", "affected": [affected]});
+    let scanner = Scanner::new(vec![document("GET /vuln.go.dev/vulndb.zip", &record)]);
+
+    let run = scanner.scan("pkg:golang/example.org/widget@v1.0.0", &["--fail-on", "high"]);
+
+    assert_eq!(run.code, 1, "{run:?}");
+    assert!(run.stderr.contains("a mirror must have Go/all.zip"), "{run:?}");
+}
+
 /// The file for Ubuntu 24.04, and archives in which the same CVE will not be fixed.
 fn ubuntu() -> Vec<StubResponse> {
     let release = json!({
@@ -268,8 +359,8 @@ fn a_mirror_without_nvd_has_a_gap() {
     let run = scanner.scan(ALPINE, &["--fail-on", "high"]);
     assert!(run.code == 1 && run.stderr.contains("if a mirror omits NVD"), "{run:?}");
 
-    let accepted =
-        scanner.scan(ALPINE, &["--fail-on", "high", "--allow-incomplete=ratings_missing"]);
+    let accepted = scanner
+        .scan(ALPINE, &["--fail-on", "high", "--allow-incomplete=ratings_missing,feed_missing"]);
     assert_eq!(accepted.code, 0, "{accepted:?}");
 }
 

@@ -39,7 +39,7 @@ fn syncing(is_first_sync: bool) -> Value {
 
 #[test]
 fn missing_data_is_attributed_to_the_running_sync() {
-    for code in ["advisory_data_missing", "nvd_data_missing", "ratings_missing"] {
+    for code in ["advisory_data_missing", "nvd_data_missing", "feed_missing"] {
         let run = gate(code, Some(syncing(true)));
         let warning = "the first feed sync is running (2 of 3 feeds finished)";
         assert!(run.stderr.contains(warning), "{run:?}");

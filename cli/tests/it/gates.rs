@@ -287,6 +287,14 @@ async fn nothing_to_check_never_passes() {
         );
     }
 
+    let image = ImageBuilder::new().layer(&[("app/README", b"no packages".as_slice())]).build();
+    let tag = site.add("empty", &image).await;
+    for gate in
+        ["scan TAG --fail-on-policy", "image check TAG --gate", "image vuln TAG --fail-on high"]
+    {
+        assert!(site.expect(&gate.replace("TAG", &tag), 1).stderr.contains("nothing_to_check"));
+    }
+
     site.expect("application add shop 1", 0);
     site.expect("application vuln shop --fail-on high", 1);
     site.expect("application check shop --gate", 2);

@@ -277,33 +277,6 @@ fn a_gate_uses_ratings_from_other_ecosystems_in_every_mode() {
 }
 
 #[test]
-fn a_gate_finds_a_go_module_in_an_advisory_of_another_ecosystem() {
-    let home = home();
-    let affected = |ecosystem: &str, name: &str| {
-        let ranges =
-            json!([{"type": "SEMVER", "events": [{"introduced": "0"}, {"fixed": "2.0.0"}]}]);
-        json!({"package": {"ecosystem": ecosystem, "name": name}, "ranges": ranges})
-    };
-    let shared = [affected("Maven", "org.example:net"), affected("Go", "example.org/net")];
-    for (directory, id, affected) in [
-        ("vuln.go.dev/ID", "GO-2030-1", json!([affected("Go", "example.org/other")])),
-        ("osv-vulnerabilities.storage.googleapis.com/Maven", "GHSA-2030-1", json!(shared)),
-    ] {
-        let directory = home.path("mirror").join(directory);
-        fs::create_dir_all(&directory).unwrap();
-        let record =
-            json!({"id": id, "affected": affected, "database_specific": {"severity": "HIGH"}});
-        fs::write(directory.join(format!("{id}.json")), record.to_string()).unwrap();
-    }
-    let module = json!({"type": "library", "name": "example.org/net", "version": "v1.0.0",
-        "purl": "pkg:golang/example.org/net@v1.0.0"});
-    let sbom = json!({"bomFormat": "CycloneDX", "specVersion": "1.5", "components": [module]});
-    fs::write(home.path("go.json"), sbom.to_string()).unwrap();
-    let run = home.run(&["scan", "sbom:go.json", "--fail-on", "high"]);
-    assert!(run.code == 2 && run.stdout.contains("GHSA-2030-1"), "{run:?}");
-}
-
-#[test]
 fn a_rating_from_another_ecosystem_does_not_replace_a_missing_one_from_nvd() {
     let home = home();
     let record = home.path("mirror/github.com/bitnami/vulndb/data/BIT-tool-2030-0002.json");

@@ -4,6 +4,9 @@ use serde_json::json;
 use std::fs;
 use std::path::Path;
 
+pub const KEV_PATH: &str =
+    "www.cisa.gov/sites/default/files/feeds/known_exploited_vulnerabilities.json";
+
 /// Writes the mirror: Debian's tracker with three openssl issues (fixed, unfixed and fixed long
 /// ago), one PyPI advisory, and KEV.
 pub fn write(mirror: &Path) {
@@ -57,11 +60,10 @@ pub fn write(mirror: &Path) {
             "notes": "", "cwes": []
         }]
     });
-    let path = "www.cisa.gov/sites/default/files/feeds/known_exploited_vulnerabilities.json";
-    put(mirror, path, &kev.to_string());
+    put(mirror, KEV_PATH, &kev.to_string());
 }
 
-fn put(mirror: &Path, path: &str, content: &str) {
+pub fn put(mirror: &Path, path: &str, content: &str) {
     let path = mirror.join(path);
     fs::create_dir_all(path.parent().unwrap()).unwrap();
     fs::write(path, content).unwrap();

@@ -5,6 +5,7 @@
 
 mod admission;
 mod alerts;
+mod alpine;
 mod answers;
 mod archives;
 mod assessment;

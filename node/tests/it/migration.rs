@@ -1,7 +1,8 @@
 //! What a node does for the assets and clients that come from Anchore. `.ci/migration.sh` tests the importer.
 
 use crate::imports::{sbom, send};
-use kedge_api::kedge::notifications::PAUSED_ENDPOINTS;
+use crate::notifications::receiver;
+use kedge_api::kedge::imports::SourceName;
 use kedge_testkit::image::debian_layers;
 use kedge_testkit::node::TestNode;
 use kedge_testkit::registry::FakeRegistry;
@@ -9,6 +10,7 @@ use reqwest::{Method, StatusCode};
 use serde_json::{Value, json};
 
 const HISTORY: &str = "/kedge/v1/imports/history";
+const HOLD: &str = "/kedge/v1/imports/hold";
 const PASSWORD: &str = "a-long-password-4711";
 
 /// Activates a policy with one rule that stops, and returns its record.
@@ -157,20 +159,75 @@ async fn the_first_grant_creates_the_role_for_inventory_agents() {
     assert_eq!(own["permissions"], json!(["syncInventory", "registerIntegration", "reportHealth"]));
 }
 
+/// Imports an image that the default policy stops.
+async fn import(node: &TestNode, repository: &str, is_held: bool) {
+    let digest = kedge_artifact::digest::Digest::of(repository.as_bytes()).to_string();
+    if is_held {
+        node.admin.post(HOLD, &json!({"asset": digest})).await.ok();
+    }
+
+    let request =
+        json!({"tags": [format!("registry.example.com/{repository}:1")], "digest": digest});
+    let parts = [("request", &request), ("sbom", &sbom("app"))];
+    send(&node.admin, "/kedge/v1/imports/images", &parts).await.ok();
+}
+
+/// Adds a webhook, and returns its ID.
+async fn webhook(node: &TestNode, url: &str, selectors: Value) -> Value {
+    let body = json!({
+        "kind": "webhook", "configuration": {"description": "siem", "url": url},
+        "selectors": selectors, "pace": {"every": "event"},
+    });
+    node.admin.post("/kedge/v1/notifications/endpoints", &body).await.ok()["id"].take()
+}
+
 #[tokio::test]
-async fn doctor_names_the_endpoints_that_a_migration_left_disabled() {
+async fn a_hold_withholds_only_the_events_of_its_assets() {
     let node = TestNode::start().await;
-    let settings = json!({"kind": "webhook", "enabled": false, "configuration": {"url": "http://127.0.0.1:9"}});
-    let endpoint = node.admin.post("/kedge/v1/notifications/endpoints", &settings).await.ok();
+    node.sync_without_nvd().await;
+    let (url, mut received) = receiver(&[200; 16]).await;
+    webhook(&node, &url, json!([{"type": "*"}])).await;
 
-    let paused = json!([{"account": "admin", "name": "siem", "id": endpoint["id"]}]);
-    let uploader = node.admin.sending("content-type", "application/octet-stream");
-    uploader.put(&format!("/kedge/v1/parameters/{PAUSED_ENDPOINTS}"), &paused).await.ok();
-    let is_reported =
-        async || node.admin.get("/kedge/v1/system/doctor").await.text.contains("admin/siem");
-    assert!(is_reported().await);
+    let name = SourceName { host: "h".into(), repository: "migrated".into(), revision: "1".into() };
+    node.admin.post(HOLD, &json!({"asset": name.id()})).await.ok();
+    let request = json!({"host": "h", "repository_name": "migrated", "revision": "1"});
+    let parts = [("request", &request), ("sbom", &sbom("app"))];
+    send(&node.admin, "/kedge/v1/imports/sources", &parts).await.ok();
 
-    let path = format!("/kedge/v1/notifications/endpoints/{}", endpoint["id"].as_str().unwrap());
-    node.admin.call(Method::PATCH, &path, Some(&json!({"enabled": true}))).await.ok();
-    assert!(!is_reported().await);
+    import(&node, "migrated", true).await;
+    node.admin.until("/kedge/v1/alerts", |list| list.to_string().contains("migrated")).await;
+    import(&node, "pipeline", false).await;
+
+    // Messages leave in order.
+    loop {
+        let message = received.recv().await.unwrap().1;
+        assert!(!message.to_string().contains("migrated"), "{message}");
+        if message["type"] == kedge_model::alert::OPENED_EVENT {
+            break;
+        }
+    }
+
+    node.admin.call(Method::DELETE, HOLD, None).await.ok();
+    let digest = kedge_artifact::digest::Digest::of(b"migrated");
+    node.admin.call(Method::DELETE, &format!("/v2/images/{digest}?force=true"), None).await.ok();
+    while !received.recv().await.unwrap().1.to_string().contains(&digest.to_string()) {}
+}
+
+#[tokio::test]
+async fn a_view_is_not_notified_of_the_findings_of_held_assets() {
+    let node = TestNode::start().await;
+    node.sync_without_nvd().await;
+    let (url, mut received) = receiver(&[200]).await;
+    let endpoint = webhook(&node, &url, json!([])).await;
+    node.admin
+        .put("/kedge/v1/views/all", &json!({"filter": "", "endpoints": [endpoint]}))
+        .await
+        .ok();
+
+    import(&node, "migrated", true).await;
+    import(&node, "pipeline", false).await;
+
+    let message = received.recv().await.unwrap().1.to_string();
+    assert!(message.contains("pipeline"), "{message}");
+    assert!(!message.contains("migrated"), "{message}");
 }

@@ -9,6 +9,9 @@ use serde::{Deserialize, Serialize};
 /// Code of the gap for missing KEV data.
 pub const KEV_MISSING: &str = "kev_data_missing";
 
+/// Code of the gap for severities that a pending feed may set.
+pub const RATINGS_MISSING: &str = "ratings_missing";
+
 /// Message of the `KEV_MISSING` gap.
 pub const KEV_MISSING_TEXT: &str = "CISA KEV data is missing, so known exploited vulnerabilities cannot be identified; run \
      'kedgectl feed sync kev', or 'kedgectl db update' for local scans";
@@ -24,10 +27,23 @@ pub struct Enrichment {
 }
 
 impl Matches {
-    /// Returns a gap if there are findings but no KEV data.
+    /// Returns true if Alpine's packages were matched. Its feed lists only fixes, so their known exploited
+    /// vulnerabilities without a fix come from KEV and NVD.
+    #[must_use]
+    pub fn has_alpine_packages(&self) -> bool {
+        self.coverage.iter().any(|coverage| coverage.scope.starts_with("alpine:"))
+    }
+
+    /// Returns true if the KEV catalog can change the findings.
+    #[must_use]
+    pub fn needs_kev(&self) -> bool {
+        !self.findings.is_empty() || self.has_alpine_packages()
+    }
+
+    /// Returns a gap if the findings need KEV data, and there is none.
     #[must_use]
     pub fn exploited_unknown(&self) -> Option<Problem> {
-        let is_unknown = !self.findings.is_empty() && !self.enrichment.kev;
+        let is_unknown = self.needs_kev() && !self.enrichment.kev;
         is_unknown.then(|| Problem::error(KEV_MISSING, "", KEV_MISSING_TEXT))
     }
 

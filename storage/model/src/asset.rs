@@ -28,7 +28,7 @@ pub trait StoredAsset: Send + Sync {
     fn digest(&self) -> Digest {
         match self.row() {
             AssetRow::Image(image) => image.digest,
-            AssetRow::Source(source) => Digest::of(format!("source\0{}", source.id).as_bytes()),
+            AssetRow::Source(source) => source_digest(&source.id),
         }
     }
 
@@ -72,4 +72,9 @@ impl StoredAsset for Source {
     fn row(&self) -> AssetRow<'_> {
         AssetRow::Source(self)
     }
+}
+
+/// Returns [`StoredAsset::digest`] of the source with this ID.
+pub(crate) fn source_digest(id: &str) -> Digest {
+    Digest::of(format!("source\0{id}").as_bytes())
 }

@@ -1,5 +1,8 @@
 //! The dates and authors that an asset had in the system from which it was migrated.
+//!
+//! A *hold* keeps the events of migrated assets from endpoints, because their findings are not news.
 
+use crate::asset::source_digest;
 use crate::command::Needs;
 use crate::command::entities::Rules;
 use crate::first_seen::Sighting;
@@ -8,14 +11,52 @@ use crate::tokens::AccountName;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::time::Timestamp;
 use serde::{Deserialize, Serialize};
+use std::fmt;
+use std::str::FromStr;
 
-/// The first cluster version that supports these commands.
+/// The first cluster version that supports [`Change::Import`].
 pub const LEVEL: u32 = 26;
+
+/// The first cluster version that supports holds.
+pub const HOLD_LEVEL: u32 = 28;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum AssetId {
     Image(Digest),
     Source(String),
+}
+
+impl AssetId {
+    /// Returns the key of the asset in tables that list images and sources together.
+    #[must_use]
+    pub fn digest(&self) -> Digest {
+        match self {
+            Self::Image(digest) => *digest,
+            Self::Source(id) => source_digest(id),
+        }
+    }
+}
+
+impl fmt::Display for AssetId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Image(digest) => digest.fmt(f),
+            Self::Source(id) => id.fmt(f),
+        }
+    }
+}
+
+/// An image is named by its digest, and a source by its ID.
+impl FromStr for AssetId {
+    type Err = <Digest as FromStr>::Err;
+
+    fn from_str(name: &str) -> Result<Self, Self::Err> {
+        if name.contains(':') {
+            name.parse().map(Self::Image)
+        } else {
+            Ok(Self::Source(name.into()))
+        }
+    }
 }
 
 /// A time replaces only a later one, so no deadline is extended.
@@ -46,6 +87,15 @@ pub struct Authorship {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Change {
     Import(Box<AssetHistory>),
+    /// Starts or renews the account's hold, and adds an asset to it.
+    Hold {
+        account: AccountName,
+        asset: Option<AssetId>,
+    },
+    /// Ends the hold, and forgets a page of its assets.
+    Release {
+        account: AccountName,
+    },
 }
 
 /// The result of a [`Change`].
@@ -60,11 +110,14 @@ impl Rules for Change {
     }
 
     fn level(&self) -> u32 {
-        LEVEL
+        match self {
+            Self::Import(_) => LEVEL,
+            Self::Hold { .. } | Self::Release { .. } => HOLD_LEVEL,
+        }
     }
 
     fn allowed_when_disk_full(&self) -> bool {
-        false
+        matches!(self, Self::Release { .. })
     }
 }
 

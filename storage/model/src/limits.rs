@@ -494,3 +494,6 @@ pub const MINOR_LINE_PATTERNS_MAX: usize = 200;
 pub const LEDGER_TEAMS_MAX: usize = 250;
 /// The weekly report reads the periods of seven days.
 pub const LEDGER_KEPT_MS: i64 = 8 * 86_400_000;
+
+/// How long a hold lasts without a renewal. Migrated assets notify again soon after an interruption.
+pub const IMPORT_HOLD_MS: i64 = 10 * 60_000;

@@ -243,12 +243,16 @@ fn of_inventory(change: &inventory::Change) -> String {
     }
 }
 
-fn of_history(history: &history::AssetHistory) -> String {
-    let mut subject = match &history.asset {
-        history::AssetId::Image(digest) => digest.to_string(),
-        history::AssetId::Source(id) => id.clone(),
+fn of_history(change: &history::Change) -> String {
+    let history = match change {
+        history::Change::Import(history) => history,
+        history::Change::Hold { asset, .. } => {
+            return asset.iter().map(ToString::to_string).collect();
+        }
+        history::Change::Release { .. } => return String::new(),
     };
 
+    let mut subject = history.asset.to_string();
     subject.extend(history.added_at.map(|time| format!(" added_at={time}")));
     subject.extend(history.annotations.iter().map(|it| format!(" author={}", it.author)));
     subject
@@ -331,7 +335,7 @@ fn subject_of(change: &Entity) -> String {
             digest.to_string()
         }
         Entity::Verdict(_) | Entity::Ledger(_) | Entity::Ticket(_) => String::new(),
-        Entity::History(history::Change::Import(history)) => of_history(history),
+        Entity::History(change) => of_history(change),
         Entity::Exposure(exposure::Change::SetSettings { settings, .. }) => of_exposure(settings),
         Entity::Usage(_) | Entity::Exposure(_) | Entity::Policy(_) => String::new(),
         Entity::Approval(_) | Entity::Build(_) | Entity::Waiver(_) => String::new(),

@@ -1,5 +1,7 @@
 //! Gives a migrated asset its earlier dates and authors.
 
+pub mod hold;
+
 use crate::apply::{Result, Work, reject};
 use crate::{annotation, first_seen, image, refresh, source};
 use kedge_artifact::digest::Digest;
@@ -10,7 +12,16 @@ use kedge_model::rejection::RejectionCode;
 /// This module has no rows of its own.
 pub(crate) const KINDS: &[crate::row::Kind] = &[];
 
-pub(crate) fn apply(work: &mut Work<'_, '_>, Change::Import(history): &Change) -> Result<Answer> {
+pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> {
+    match change {
+        Change::Import(history) => import(work, history)?,
+        Change::Hold { account, asset } => hold::extend(work, account, asset.as_ref())?,
+        Change::Release { account } => hold::release(work, account)?,
+    }
+    Ok(Answer::Done)
+}
+
+fn import(work: &mut Work<'_, '_>, history: &AssetHistory) -> Result<()> {
     match &history.asset {
         AssetId::Image(digest) => backdate_image(work, digest, history)?,
         AssetId::Source(id) => source::backdate_source(work, id, history)?,
@@ -19,7 +30,7 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, Change::Import(history): &Change) -
     for (repository, sightings) in &history.sightings {
         first_seen::backdate(work, &history.account, repository, sightings)?;
     }
-    Ok(Answer::Done)
+    Ok(())
 }
 
 fn backdate_image(work: &mut Work<'_, '_>, digest: &Digest, history: &AssetHistory) -> Result<()> {

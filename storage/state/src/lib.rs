@@ -46,7 +46,7 @@ pub mod feed;
 pub mod feed_sync;
 pub mod first_seen;
 pub mod group;
-mod history;
+pub mod history;
 pub mod image;
 pub mod import;
 pub mod integration;

@@ -1,7 +1,7 @@
 //! The servers that a sync connects to, for firewall rules.
 
 use crate::location::Location;
-use crate::options::{NvdSelection, Options};
+use crate::options::Options;
 use kedge_feeds::SOURCES;
 use std::collections::{BTreeMap, BTreeSet};
 use url::Url;
@@ -26,7 +26,7 @@ impl Options {
     pub fn endpoints(&self) -> BTreeMap<Url, BTreeSet<&'static str>> {
         let mut endpoints = BTreeMap::<Url, BTreeSet<&'static str>>::new();
         for source in SOURCES.iter().filter(|source| self.fetches(source)) {
-            let is_lookup = source.name == "nvd" && matches!(self.nvd, NvdSelection::Cves(_));
+            let is_lookup = source.name == "nvd" && self.nvd.is_query();
             let second = self.second_base(source).filter(|_| !is_lookup);
             for base in
                 [Some(self.base(source)), second, self.public_copy_of(source)].into_iter().flatten()

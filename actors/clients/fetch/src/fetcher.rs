@@ -20,7 +20,7 @@ use crate::successor::{self, Choice};
 use kedge_feeds::release_documents;
 use kedge_feeds::source::{
     AMAZON_2027, AMAZON_EXTRAS, ARCHIVE_LATEST, CONTENT_SETS, Document, Documents, Format,
-    NVD_LOOKUPS, Paging, Repository, Updates, nvd_document,
+    NVD_EXPLOITED, NVD_LOOKUPS, Paging, Repository, Updates, nvd_document,
 };
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
@@ -50,6 +50,7 @@ enum Method {
     NvdYear(u16, Arc<RecentChanges>),
     CopiedNvdYear(u16, Arc<CopyRelease>),
     NvdLookup(Paging, BTreeSet<String>),
+    NvdExploited(Paging),
     Csaf(&'static [&'static str]),
     ContentSets,
     Repository(&'static Repository),
@@ -167,6 +168,9 @@ async fn nvd_requests(site: &Site<'_>, paging: Paging) -> Result<Vec<Request>, F
     if let NvdSelection::Cves(cves) = selection {
         return Ok(vec![request(NVD_LOOKUPS, Method::NvdLookup(paging, cves.clone()))]);
     }
+    if *selection == NvdSelection::Exploited {
+        return Ok(vec![request(NVD_EXPLOITED, Method::NvdExploited(paging))]);
+    }
 
     // All of the upstream's API takes 20 minutes, which is too long for a few ratings.
     let may_use_api = !nvd::has_files(site) && *selection == NvdSelection::All;
@@ -252,6 +256,10 @@ async fn document(
         Method::NvdLookup(paging, cves) => {
             let path = crate::pages::path(*paging);
             return Ok(found(site, path, nvd::lookup::fetch(site, path, cves).await?));
+        }
+        Method::NvdExploited(paging) => {
+            let path = crate::pages::path(*paging);
+            return Ok(found(site, path, nvd::exploited::fetch(site, path).await?));
         }
         Method::Pages(paging) => Pages::new(site, *paging).current().await?,
         Method::NvdYear(year, recent) => {

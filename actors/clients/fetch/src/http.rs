@@ -12,7 +12,7 @@ mod retry;
 use crate::cache::{DriverCache, Validators, remove_if_exists};
 use crate::limits;
 use crate::location::display_url;
-use crate::options::{Connection, NvdSelection, Options};
+use crate::options::{Connection, Options};
 use crate::rate_limit::{ByteRate, Window};
 use crate::token::Token;
 use kedge_artifact::time::Timestamp;
@@ -125,8 +125,7 @@ impl Http {
         let most = if token.is_some() { limits::NVD_REQUESTS_TOKEN } else { limits::NVD_REQUESTS };
         let window = || Mutex::new(Window::new(most, limits::NVD_WINDOW));
         // A mirror that answers lookups forwards them to NVD.
-        let is_limited =
-            !options.is_mirrored(source) || matches!(options.nvd, NvdSelection::Cves(_));
+        let is_limited = !options.is_mirrored(source) || options.nvd.is_query();
 
         let timeout = options.timeout_of(source);
         Ok(Self {

@@ -171,6 +171,10 @@ pub const NVD_LOOKUP_IDS: usize = 100;
 /// yearly files are faster.
 pub const NVD_LOOKUPS_MAX: usize = 5_000;
 
+/// Records in a response to the query for known exploited CVEs. KEV has about 1,900, so a server that
+/// reports more has ignored the query.
+pub const NVD_EXPLOITED_MAX: usize = 20_000;
+
 /// Time that a scan waits for a feed that adds no findings, if the host makes no progress.
 pub const OPTIONAL_TIMEOUT: Duration = Duration::from_secs(5);
 

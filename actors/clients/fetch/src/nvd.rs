@@ -2,6 +2,7 @@
 //! (<https://nvd.nist.gov/vuln/data-feeds>). They have no rate limit, unlike the API.
 
 pub(crate) mod copy;
+pub(crate) mod exploited;
 pub(crate) mod latest;
 pub(crate) mod lookup;
 

@@ -8,7 +8,7 @@ use crate::remarks::fewer_findings;
 use kedge_artifact::advisory::{AdvisorySource, Scope};
 use kedge_artifact::time::Timestamp;
 use kedge_feeds::dataset::{Dataset, Manifest, MissingInput, NORMALIZER_VERSION};
-use kedge_feeds::source::{Documents, Format, nvd_document};
+use kedge_feeds::source::{Documents, Format, NVD_EXPLOITED, nvd_document};
 use kedge_feeds::{SOURCES, Source};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -31,6 +31,9 @@ pub struct OnDemand {
     /// The labels of all scopes that scans have requested.
     #[serde(default)]
     requested: BTreeSet<String>,
+    /// The feeds that `db update` has disabled.
+    #[serde(default)]
+    disabled: BTreeSet<String>,
     /// The downloads that have failed in this scan, which its later steps do not wait for again.
     #[serde(skip)]
     pub failed: BTreeSet<String>,
@@ -46,6 +49,7 @@ fn keys(source: &Source, options: &Options) -> Vec<String> {
         NvdSelection::All => {}
         NvdSelection::Years(years) => return years.iter().map(u16::to_string).collect(),
         NvdSelection::Cves(cves) => return cves.iter().cloned().collect(),
+        NvdSelection::Exploited => return vec![NVD_EXPLOITED.to_owned()],
     }
 
     let is_summary = source.format == Format::Ubuntu && options.accepts_ubuntu_summary;
@@ -124,6 +128,7 @@ impl OnDemand {
             (source.default_enabled
                 || options.enabled.contains(source.name)
                 || has_feed(current, source.name))
+                && !self.disabled.contains(source.name)
                 && !keys(source, options).iter().all(is_fresh)
         };
         options.drivers = SOURCES.iter().filter(is_due).map(|it| it.name.to_owned()).collect();
@@ -141,7 +146,7 @@ impl OnDemand {
         mut part: NvdSelection,
         current: &Dataset,
     ) -> bool {
-        if current.coverage(&Scope::Cpe).is_some() {
+        if current.coverage(&Scope::Cpe).is_some() || self.disabled.contains("nvd") {
             return false;
         }
 
@@ -150,6 +155,9 @@ impl OnDemand {
         let is_stale = |key: &str| !self.is_fresh(key, ON_DEMAND_INTERVAL_MS, options.now);
         let is_due = match &mut part {
             NvdSelection::All => true,
+            NvdSelection::Exploited => {
+                is_stale(NVD_EXPLOITED) || current.are_exploited_records_pending()
+            }
             NvdSelection::Years(years) => {
                 let is_missing =
                     |year| is_pending && manifest.input("nvd", &nvd_document(year)).is_none();
@@ -157,8 +165,12 @@ impl OnDemand {
                 !years.is_empty()
             }
             NvdSelection::Cves(cves) => {
+                let has_exploited = manifest.input("nvd", NVD_EXPLOITED).is_some();
+                let is_stored = |cve: &str| {
+                    manifest.has_nvd_year(cve) || has_exploited && current.kev(cve).is_some()
+                };
                 cves.retain(|cve| {
-                    !manifest.has_nvd_year(cve) && (is_stale(cve) || current.is_rating_pending(cve))
+                    current.is_rating_pending(cve) || !is_stored(cve) && is_stale(cve)
                 });
                 !cves.is_empty()
             }
@@ -239,6 +251,12 @@ impl OnDemand {
     /// Records the result of a sync without scopes.
     pub fn record_update(&mut self, now: Timestamp, outcome: &SyncOutcome) {
         for result in &outcome.drivers {
+            if result.state == DriverState::Disabled {
+                self.disabled.insert(result.driver.to_owned());
+            } else if result.state != DriverState::NotRequested {
+                self.disabled.remove(result.driver);
+            }
+
             if matches!(result.state, DriverState::Updated | DriverState::Unchanged) {
                 self.updated.insert(result.driver.to_owned(), now);
             }

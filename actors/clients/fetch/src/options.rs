@@ -68,13 +68,23 @@ pub struct Options {
     pub spawn_parser: fn(kedge_task::Work) -> tokio::task::JoinHandle<kedge_task::Output>,
 }
 
-/// The part of NVD that a sync fetches. A part only rates findings, and does not cover binaries.
+/// The part of NVD that a sync fetches. A part does not cover binaries.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum NvdSelection {
     All,
     Years(BTreeSet<u16>),
     /// These IDs are sent to NVD's API, so the host learns which CVEs were found.
     Cves(BTreeSet<String>),
+    /// The CVEs in KEV, with their products. The request names none of them.
+    Exploited,
+}
+
+impl NvdSelection {
+    /// Returns true if only NVD's API can select the part.
+    #[must_use]
+    pub const fn is_query(&self) -> bool {
+        matches!(self, Self::Cves(_) | Self::Exploited)
+    }
 }
 
 /// How a sync uses the fast copy of NVD that a third party releases daily.
@@ -167,7 +177,7 @@ impl Options {
         let is_used = source.format == Format::Nvd
             && self.public_copy != PublicCopyUse::Never
             && !self.bases.contains_key(source.name)
-            && !matches!(self.nvd, NvdSelection::Cves(_));
+            && !self.nvd.is_query();
 
         is_used.then(|| self.upstream(crate::nvd::copy::BASE_URL))
     }

@@ -56,7 +56,7 @@ impl Assessment<'_> {
             }
         };
 
-        // An image without packages still has a configuration and files that rules can check.
+        // An image without packages still has a configuration and files that other rules can check.
         if !matches!(self.asset.kind, AssetKind::Image(_)) {
             verdict.evaluation.add_gaps(asset.sbom.nothing_to_check());
         }

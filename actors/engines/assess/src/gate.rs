@@ -2,7 +2,7 @@
 //! only place that decides whether assets pass. See `docs/decisions/066-one-gate.md`.
 
 use kedge_artifact::advisory::SeverityRank;
-use kedge_artifact::enrichment::KEV_MISSING;
+use kedge_artifact::enrichment::{KEV_MISSING, RATINGS_MISSING};
 use kedge_artifact::finding::Finding;
 use kedge_artifact::not_checked::{NOTHING_TO_CHECK, NotChecked, not_checked};
 use kedge_artifact::problem::Problem;
@@ -17,12 +17,14 @@ pub const ALL_GAPS: &str = "all";
 pub struct Rating {
     severity: SeverityRank,
     is_known_exploited: bool,
+    /// Whether the finding's own feed has rated it, so that no other feed changes the severity.
+    is_final: bool,
 }
 
 impl Rating {
     #[must_use]
     pub const fn new(severity: SeverityRank, is_known_exploited: bool) -> Self {
-        Self { severity: severity.ranked(is_known_exploited), is_known_exploited }
+        Self { severity: severity.ranked(is_known_exploited), is_known_exploited, is_final: false }
     }
 
     /// Returns the severity that thresholds and filters compare.
@@ -34,7 +36,11 @@ impl Rating {
 
 impl From<&Finding> for Rating {
     fn from(finding: &Finding) -> Self {
-        Self::new(finding.ranked_severity(), finding.kev.is_some())
+        let own = finding.severities.first().filter(|rating| rating.source == finding.driver);
+        let is_rated = own.is_some() && finding.severity != SeverityRank::Unknown;
+
+        let rating = Self::new(finding.ranked_severity(), finding.kev.is_some());
+        Self { is_final: is_rated || finding.cves.is_empty(), ..rating }
     }
 }
 
@@ -224,8 +230,14 @@ impl Gate {
         let mut candidates: Vec<&NotChecked> = Vec::new();
         if self.reads_feeds() {
             let needs_kev = self.threshold.needs_kev(asset.findings.iter().copied());
-            let gaps = asset.finding_gaps.iter();
-            candidates.extend(gaps.filter(|gap| needs_kev || gap.code != KEV_MISSING));
+            let needs_ratings = self.threshold.severity.is_some()
+                && asset.findings.iter().any(|rating| !rating.is_final);
+
+            candidates.extend(asset.finding_gaps.iter().filter(|gap| match gap.code.as_str() {
+                KEV_MISSING => needs_kev,
+                RATINGS_MISSING => needs_ratings,
+                _ => true,
+            }));
         }
         if self.reads_contents() {
             candidates.extend(&asset.content_gaps);
@@ -385,5 +397,23 @@ mod tests {
                 assert_eq!(milder, None, "{strict:?} passes {asset:?}");
             }
         }
+    }
+
+    #[test]
+    fn missing_ratings_matter_only_if_a_severity_can_change_the_result() {
+        let unrated = Evidence {
+            finding_gaps: gaps(RATINGS_MISSING),
+            ..with_finding(SeverityRank::Unknown, false)
+        };
+        let all_waived = Evidence { findings: Vec::new(), ..unrated.clone() };
+        let rating = Rating { is_final: true, ..Rating::new(SeverityRank::Low, false) };
+        let others_rated = Evidence { findings: vec![rating], ..unrated.clone() };
+
+        let by_severity = fail_on(SeverityRank::High);
+        assert_eq!(codes(&by_severity.decide(std::slice::from_ref(&unrated))), [RATINGS_MISSING]);
+        assert_eq!(by_severity.decide(&[all_waived, others_rated]), GateResult::Passed);
+
+        let threshold = Threshold { severity: None, known_exploited: true };
+        assert_eq!(Gate { threshold, ..Gate::default() }.decide(&[unrated]), GateResult::Passed);
     }
 }

@@ -4,6 +4,7 @@
 
 use crate::dataset::Dataset;
 use crate::limits::FEED_STALE_MS;
+use crate::source::NVD_EXPLOITED;
 use kedge_artifact::advisory::{AdvisorySource, Scope, SeverityRank};
 use kedge_artifact::finding::Matches;
 use kedge_artifact::problem::Problem;
@@ -67,15 +68,20 @@ impl FeedAge {
 }
 
 /// Returns the labels of the data whose newer records could change this result. A finding can become
-/// known exploited, and NVD can rate an unrated one.
+/// known exploited, and NVD can rate an unrated one or add one for Alpine.
 #[must_use]
 pub fn needed_labels(matches: &Matches) -> Vec<String> {
     let mut labels: Vec<String> = matches.coverage.iter().map(|it| it.scope.clone()).collect();
 
-    if !matches.findings.is_empty() {
+    if matches.needs_kev() {
         labels.push(KEV.to_owned());
     }
-    if matches.findings.iter().any(|finding| finding.severity == SeverityRank::Unknown) {
+    if matches.has_alpine_packages() {
+        labels.push(NVD_EXPLOITED.to_owned());
+    }
+    if matches.has_alpine_packages()
+        || matches.findings.iter().any(|finding| finding.severity == SeverityRank::Unknown)
+    {
         labels.push(Scope::Cpe.label());
     }
     labels
@@ -93,10 +99,13 @@ impl Dataset {
             covered.filter(|(scope, _)| is_needed(&scope.label()) && !self.is_retired(scope));
         let scopes = scopes.map(|(scope, fetched)| (*fetched, scope.label()));
 
-        let catalog = self.manifest().inputs().filter(|(feed, _)| *feed == KEV && is_needed(KEV));
-        let catalog = catalog.map(|(_, input)| (input.fetched, KEV.to_owned()));
+        // These documents have no scope.
+        let catalogs = self.manifest().inputs().filter_map(|(feed, input)| {
+            let label = if feed == KEV { KEV } else { &input.document };
+            is_needed(label).then(|| (input.fetched, label.to_owned()))
+        });
 
-        let (fetched, label) = scopes.chain(catalog).min()?;
+        let (fetched, label) = scopes.chain(catalogs).min()?;
         let groups = self.groups().into_iter().filter(|group| group.label() == label);
         let feed = groups.min_by_key(|group| group.fetched).map(|group| group.driver);
 

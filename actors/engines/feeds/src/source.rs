@@ -44,6 +44,9 @@ pub const NVD_FIRST_YEAR: u16 = 2002;
 /// The name of the document with the NVD records that scans have looked up by ID.
 pub const NVD_LOOKUPS: &str = "lookups";
 
+/// The name of the document with NVD's records of the CVEs in KEV.
+pub const NVD_EXPLOITED: &str = "known-exploited";
+
 /// osv.dev's archive with GitHub's advisories and the malware records for Go.
 pub const GO_ADVISORIES: &str = "Go/all.zip";
 
@@ -396,7 +399,9 @@ impl Source {
                     || document == CONTENT_SETS
                     || self.ecosystem_of(document) == Some(name)
             }
-            Scope::Cpe => self.format == Format::Nvd && document != NVD_LOOKUPS,
+            Scope::Cpe => {
+                self.format == Format::Nvd && ![NVD_LOOKUPS, NVD_EXPLOITED].contains(&document)
+            }
         }
     }
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use kedge_artifact::advisory::{AdvisorySource, Scope, SeverityRank};
+use kedge_artifact::enrichment::RATINGS_MISSING;
 use kedge_artifact::finding::{Coverage, Finding};
 use kedge_artifact::package::{Package, PackageKind};
 use kedge_artifact::problem::{PRODUCT_UNKNOWN, Problem};
@@ -18,7 +19,7 @@ use crate::support;
 /// Code of the gap that only a download of all of NVD resolves.
 pub const NVD_DATA_MISSING: &str = "nvd_data_missing";
 
-const RATINGS_MISSING: &str = "ratings_missing";
+const NVD_REMEDY: &str = "if a mirror omits NVD, add it there or disable the feed";
 
 /// The source packages of Alpine's base image.
 const ALPINE_BASE: [&str; 11] = [
@@ -99,8 +100,7 @@ pub(crate) fn pending_ratings(
     };
     if let count @ 1.. = findings.iter().filter(awaits_nvd).count() {
         let what = format!(
-            "NVD has not been downloaded yet: findings without a severity: {count}; if a mirror \
-             omits NVD, add it there or disable the feed"
+            "NVD has not been downloaded yet: findings without a severity: {count}; {NVD_REMEDY}"
         );
         return Some(Problem::error(RATINGS_MISSING, "", what));
     }
@@ -136,6 +136,15 @@ pub(crate) fn pending_supplements(
         }
     }
 
+    if context.distro.is_some_and(|distro| distro.is_alpine) && !context.uses_nvd_for_os {
+        let effect = "known exploited vulnerabilities that Alpine has not fixed are not reported";
+        if source.is_pending("kev") {
+            gaps.push(gap("kev", effect));
+        } else if source.are_exploited_records_pending() {
+            gaps.push(gap("nvd", &format!("{effect}; {NVD_REMEDY}")));
+        }
+    }
+
     let fips = context.distro.and_then(|distro| distro.channels.fips.first());
     if let Some(feed) = fips.and_then(|scope| source.pending_supplement(scope))
         && crate::has_fips_builds(sbom)
@@ -148,8 +157,12 @@ pub(crate) fn pending_supplements(
     for scope in scopes.chain(context.uses_nvd_for_os.then_some(Scope::Cpe)) {
         let effect = match scope {
             Scope::Cpe => "CVEs that NVD has not analyzed may be missing",
-            Scope::Ecosystem { .. } => "GitHub's advisories and the malware records are missing",
-            Scope::Distro { .. } => "the advisories of additional repositories are missing",
+            Scope::Ecosystem { .. } => {
+                "GitHub's advisories and the malware records are missing; a mirror must have Go/all.zip"
+            }
+            Scope::Distro { .. } => {
+                "the advisories of extras are missing; a mirror must have extras-catalog.json"
+            }
         };
 
         match source.pending_supplement(&scope) {

@@ -265,8 +265,11 @@ pub(crate) fn choose(
     let fixed_only = own_feed && family.fixed_only && disclosures.is_none();
     let is_alpine = family.feed == "alpine";
     if fetched.is_some() && fixed_only && !(is_alpine && options.nvd_for_alpine) {
-        let message = "this feed lists only fixed vulnerabilities, so vulnerabilities without a fix are \
-             not reported";
+        let exception = if is_alpine { " unless KEV and NVD list them" } else { "" };
+        let message = format!(
+            "this feed lists only fixed vulnerabilities, so vulnerabilities without a fix are not \
+             reported{exception}"
+        );
         problems.push(Problem::info("unfixed_issues_unknown", base.label(), message));
     }
     // Include channels even without data: the set of lookups must not depend on their content.

@@ -170,7 +170,8 @@ impl<'a> Examiner<'a> {
     ) -> PackageRows<'l> {
         let mut examined = PackageRows::default();
         let mut disclosed = PackageRows::default();
-        let discloses = lookups.iter().any(|lookup| lookup.role == Role::Disclosure);
+        let discloses =
+            lookups.iter().any(|it| matches!(it.role, Role::Disclosure | Role::Exploited));
         let mut base: Vec<(Arc<Rows>, &Lookup<'_>)> = Vec::new();
         let mut products = Vec::new();
 
@@ -189,7 +190,7 @@ impl<'a> Examiner<'a> {
             }
             let into = match lookup.role {
                 Role::Base | Role::Channel => &mut examined,
-                Role::Disclosure => &mut disclosed,
+                Role::Disclosure | Role::Exploited => &mut disclosed,
             };
             self.compare(&rows, package, lookup, context, into);
             if lookup.level == Level::Product {
@@ -261,10 +262,12 @@ impl<'a> Examiner<'a> {
             return;
         }
         let nearest = lookup.is_short().then(|| Nearest::of(package, rows, lookup));
+        let source = self.source;
         let applies = |it: &&RowPlace| {
             let affected = || &rows.candidate(it.number).affected;
             (it.always_fits || row::fits(affected(), package, context).is_ok())
                 && nearest.as_ref().is_none_or(|nearest| nearest.has(affected()))
+                && lookup.uses(&rows.candidate(it.number).vulnerability, source)
         };
 
         let places = rows.places(lookup, self.options);

@@ -217,6 +217,7 @@ impl Explainer<'_> {
         let rows = self.matching.source.candidates(lookup.scope, &lookup.name).unwrap_or_default();
         let about = |row: &Candidate| {
             row.affected.level == lookup.level
+                && lookup.uses(&row.vulnerability, self.matching.source)
                 && ids::covered_ids(&row.vulnerability).any(|id| self.ids.contains(id))
         };
         let mut numbers = BoundIds::default();

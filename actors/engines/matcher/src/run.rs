@@ -456,7 +456,10 @@ impl<'a> Run<'a> {
         problems.extend(matchers::java::without_vendor_records(self.sbom, self.source));
         problems.extend(windows::without_vendor_records(self.sbom, self.source));
         problems.extend(go_by_version(self.sbom, &self.findings));
-        problems.extend(os_by_nvd(&self.findings).filter(|_| self.context.uses_nvd_for_os));
+        let is_alpine = self.context.distro.is_some_and(|distro| distro.is_alpine);
+        problems.extend(
+            os_by_nvd(&self.findings).filter(|_| self.context.uses_nvd_for_os || is_alpine),
+        );
         problems.extend(coverage::unfixed_without_nvd(self.context, self.source));
         problems.extend(coverage::pending_ratings(&self.findings, &self.ratings, self.source));
         let (coverage, mut uncovered) = self.coverage.finish(self.sbom, self.source);

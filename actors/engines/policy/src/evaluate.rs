@@ -203,7 +203,9 @@ fn evaluate_rules<'a>(
         None if !policy.document().needs_advisories() => {
             gaps.extend(facts.sbom.problems.iter().cloned())
         }
-        Some(false) | None => gaps.extend(facts.problems().cloned()),
+        Some(false) | None => {
+            gaps.extend(facts.problems().cloned().chain(facts.sbom.nothing_to_check()))
+        }
     }
     RuleResults { action, findings, problems, gaps, validity: clock.validity() }
 }
@@ -372,7 +374,9 @@ impl Run<'_> {
         let missing = match rests_on {
             Dependency::Nothing => return None,
             Dependency::Contents => contents.get_or_init(|| first(&self.facts.sbom.problems)),
-            Dependency::Advisories => all.get_or_init(|| first(self.facts.problems())),
+            Dependency::Advisories => all.get_or_init(|| {
+                first(self.facts.problems().chain(&self.facts.sbom.nothing_to_check()))
+            }),
         };
         missing.clone()
     }

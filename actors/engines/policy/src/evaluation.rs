@@ -3,7 +3,7 @@
 use crate::Validity;
 use crate::document::{ImageSelectionRule, MappingRule};
 use crate::evaluate::{EVALUATION_ERROR, RULE_NOT_JUDGED};
-use kedge_artifact::enrichment::KEV_MISSING;
+use kedge_artifact::enrichment::{KEV_MISSING, RATINGS_MISSING};
 use kedge_artifact::finding::Finding;
 use kedge_artifact::not_checked::{NotChecked, not_checked};
 use kedge_artifact::problem::Problem;
@@ -28,7 +28,7 @@ const ABSENCE_TRIGGERS: [&str; 2] = ["content_not_available", "scan_not_run"];
 
 /// Codes of the gaps that a feed sync may close.
 pub const FEED_GAPS: [&str; 5] =
-    ["advisory_data_missing", "feed_missing", KEV_MISSING, "nvd_data_missing", "ratings_missing"];
+    ["advisory_data_missing", "feed_missing", KEV_MISSING, "nvd_data_missing", RATINGS_MISSING];
 
 /// The outcome of a finding, rule set or policy, ordered from least to most strict.
 #[derive(

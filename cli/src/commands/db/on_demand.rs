@@ -9,7 +9,7 @@ use crate::text;
 use kedge_artifact::advisory::{AdvisorySource, Scope};
 use kedge_artifact::time::Timestamp;
 use kedge_feeds::dataset::Dataset;
-use kedge_feeds::source::{ARCHIVE_LATEST, nvd_document, nvd_year};
+use kedge_feeds::source::{ARCHIVE_LATEST, NVD_EXPLOITED, nvd_document, nvd_year};
 use kedge_fetch::limits::{
     GATE_RATINGS_TIMEOUT, NVD_LOOKUP_IDS, NVD_LOOKUPS_MAX, NVD_REQUESTS, OPTIONAL_TIMEOUT,
     RATINGS_TIMEOUT,
@@ -40,6 +40,13 @@ struct Update {
     dataset: Arc<Dataset>,
     /// `None` if nothing was due.
     nvd: Option<DriverState>,
+}
+
+impl Update {
+    /// Returns true if the source does not answer NVD's queries.
+    const fn is_unsupported(&self) -> bool {
+        matches!(self.nvd, Some(DriverState::Absent { .. }))
+    }
 }
 
 /// A database that scans populate as needed.
@@ -119,31 +126,64 @@ impl<'a> OnDemandDatabase<'a> {
         current: &Dataset,
         demand: Demand,
     ) -> Result<Arc<Dataset>, Failure> {
-        let timeout = if demand.is_gated { GATE_RATINGS_TIMEOUT } else { RATINGS_TIMEOUT };
-        let fetch = async |part: NvdSelection| {
-            let select = |state: &OnDemand, options: &mut Options, current: Option<&Dataset>| {
-                options.optional_timeout = Some(timeout);
-                current.is_some_and(|it| state.select_ratings(options, part.clone(), it))
-            };
-            self.update(session, demand, &select).await
-        };
+        let fetch = async |part| self.fetch_part(session, part, demand).await;
 
-        let is_directory = matches!(self.mirror.network()?.mirror, Some(Location::Directory(_)));
-        if demand.allows_lookup && !is_directory && cves.len() <= NVD_LOOKUPS_MAX {
+        if demand.allows_lookup && self.has_api()? && cves.len() <= NVD_LOOKUPS_MAX {
             // The stored years come first, because updating them discards the earlier lookups.
-            let stored = cves.iter().filter(|cve| current.manifest().has_nvd_year(cve));
-            fetch(NvdSelection::Years(stored.filter_map(|cve| nvd_year(cve)).collect())).await?;
+            fetch(years_of(cves.iter().filter(|cve| current.manifest().has_nvd_year(cve)))).await?;
 
-            let Update { dataset, nvd } = fetch(NvdSelection::Cves(cves.clone())).await?;
-            let is_unsupported = matches!(nvd, Some(DriverState::Absent { .. }));
-            let has_gap = cves.iter().any(|cve| dataset.is_rating_pending(cve));
-            if !(is_unsupported || has_gap && demand.is_gated) {
-                return Ok(dataset);
+            let update = fetch(NvdSelection::Cves(cves.clone())).await?;
+            let has_gap = cves.iter().any(|cve| update.dataset.is_rating_pending(cve));
+            if !(update.is_unsupported() || has_gap && demand.is_gated) {
+                return Ok(update.dataset);
             }
         }
 
-        let years = cves.iter().filter_map(|cve| nvd_year(cve)).collect();
-        Ok(fetch(NvdSelection::Years(years)).await?.dataset)
+        Ok(fetch(years_of(cves.iter())).await?.dataset)
+    }
+
+    /// Fetches NVD's records of the known exploited CVEs: with one query if possible, and otherwise
+    /// from the files of their years.
+    pub(crate) async fn add_exploited(
+        &self,
+        session: &Session,
+        current: &Dataset,
+        demand: Demand,
+    ) -> Result<Arc<Dataset>, Failure> {
+        let fetch = async |part| self.fetch_part(session, part, demand).await;
+        let cves = current.kev_entries().keys();
+
+        // A source that has answered the query before must keep that answer current.
+        let manifest = current.manifest();
+        let uses_years = manifest.input("nvd", NVD_EXPLOITED).is_none()
+            && cves.clone().all(|cve| manifest.has_nvd_year(cve));
+        if self.has_api()? && !uses_years {
+            let update = fetch(NvdSelection::Exploited).await?;
+            let has_gap = update.dataset.are_exploited_records_pending();
+            if !(update.is_unsupported() || has_gap && demand.is_gated) {
+                return Ok(update.dataset);
+            }
+        }
+
+        Ok(fetch(years_of(cves)).await?.dataset)
+    }
+
+    fn has_api(&self) -> Result<bool, Failure> {
+        Ok(!matches!(self.mirror.network()?.mirror, Some(Location::Directory(_))))
+    }
+
+    async fn fetch_part(
+        &self,
+        session: &Session,
+        part: NvdSelection,
+        demand: Demand,
+    ) -> Result<Update, Failure> {
+        let timeout = if demand.is_gated { GATE_RATINGS_TIMEOUT } else { RATINGS_TIMEOUT };
+        let select = |state: &OnDemand, options: &mut Options, current: Option<&Dataset>| {
+            options.optional_timeout = Some(timeout);
+            current.is_some_and(|it| state.select_ratings(options, part.clone(), it))
+        };
+        self.update(session, demand, &select).await
     }
 
     /// Adds NVD's own changes to data that is from before `time`, as its public copy can be. If the
@@ -238,6 +278,10 @@ impl<'a> OnDemandDatabase<'a> {
         let store = self.store.clone();
         tokio::task::spawn_blocking(move || store.lock_updates(true)).await.unwrap_or(Err(busy))
     }
+}
+
+fn years_of<'a>(cves: impl Iterator<Item = &'a String>) -> NvdSelection {
+    NvdSelection::Years(cves.filter_map(|cve| nvd_year(cve)).collect())
 }
 
 /// Returns the stored part of NVD that a scan with these CVEs uses, and the time of its oldest data.

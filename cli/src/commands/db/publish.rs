@@ -9,7 +9,6 @@ use crate::commands::scan::registry::RegistryFlags;
 use crate::exit::{Exit, Failure};
 use crate::text;
 use clap::Args;
-use kedge_artifact::advisory::AdvisorySource;
 use kedge_feeds::dataset::Dataset;
 use kedge_feeds::{SOURCES, Source};
 use kedge_fetch::shared::{Directory, Publication};
@@ -69,7 +68,7 @@ pub(super) async fn publish(session: &Session, args: &PublishArgs) -> Result<Exi
 
 fn check(session: &Session, dataset: &Dataset) -> Result<(), Failure> {
     let drivers = dataset.manifest().drivers.iter();
-    let complete = drivers.filter(|driver| !dataset.is_pending(&driver.name));
+    let complete = drivers.filter(|driver| !dataset.manifest().is_incomplete(&driver.name));
     let feeds: BTreeSet<String> = complete.map(|driver| driver.name.clone()).collect();
 
     let report = probes::run(dataset, &feeds, text::now());

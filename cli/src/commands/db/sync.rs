@@ -8,7 +8,7 @@ use kedge_feeds::dataset::Dataset;
 use kedge_fetch::shared::{Fallback, SharedCopy};
 use kedge_fetch::{
     DocumentResult, DocumentState, DriverResult, DriverState, FeedProgress, FeedSync, LocalStore,
-    NvdSelection, Options, Stage, SyncError, SyncOutcome,
+    Options, Stage, SyncError, SyncOutcome,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -78,7 +78,7 @@ pub(crate) async fn run(
 
     // A mirror that cannot answer lookups may still have NVD's files.
     let is_absent = |feed: &DriverResult| matches!(feed.state, DriverState::Absent { .. });
-    if matches!(options.nvd, NvdSelection::Cves(_)) && outcome.drivers.iter().any(is_absent) {
+    if options.nvd.is_query() && outcome.drivers.iter().any(is_absent) {
         return Ok(outcome);
     }
 

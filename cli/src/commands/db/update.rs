@@ -167,7 +167,7 @@ fn skip_fresh(
         let newest = on_demand.map_or(newest, |state| state.updated(name));
         // A mirror without such a feed must not make every update due.
         let newest = newest.or(Source::has_fallback(name).then_some(current.built));
-        newest.is_some_and(|at| at >= since) && current.missing.iter().all(|it| it.driver != name)
+        newest.is_some_and(|at| at >= since) && !current.is_incomplete(name)
     };
     let stale = SOURCES.iter().filter(|source| options.fetches(source) && !is_fresh(source.name));
     options.drivers = stale.map(|source| source.name.to_owned()).collect();

@@ -2,6 +2,7 @@
 
 use super::Migration;
 use super::anchore::{convert, items, text, time};
+use super::hold;
 use super::journal::version_of;
 use super::records::create_once;
 use super::report::Section;
@@ -20,7 +21,9 @@ use kedge_api::anchore::relationships::{
 use kedge_api::anchore::sources::{
     GetSource, GetSourceSbomNativeJson, ListSources, SourceManifest,
 };
-use kedge_api::kedge::imports::{HistoryRequest, ImportHistory, ImportSource, ImportSourceQuery};
+use kedge_api::kedge::imports::{
+    HistoryRequest, ImportHistory, ImportSource, ImportSourceQuery, SourceName,
+};
 use kedge_artifact::digest::Digest;
 use kedge_client::Request;
 use serde_json::{Value, json};
@@ -145,6 +148,13 @@ async fn import_source(
         ci_workflow_name: of_build("ci_workflow_name"),
         ..SourceImportMetadata::default()
     };
+
+    let name = SourceName {
+        host: request.host.clone(),
+        repository: request.repository_name.clone(),
+        revision: request.revision.clone(),
+    };
+    hold::add(migration, name.id()).await?;
 
     let mut parts = Parts::new()?;
     parts.put("request", Some(serde_json::to_vec(&request).map_err(Failure::error)?));

@@ -370,7 +370,7 @@ impl Reader<'_> {
             // The existing tags arrive through their SBOMs.
             let settings = Watch {
                 paused: subscription["active"] == false,
-                follow_tags: value["autosubscribe"] == true,
+                follow_tags: Some(value["autosubscribe"] == true),
                 exclude_existing_tags: true,
                 ..Watch::default()
             };

@@ -2,8 +2,8 @@
 
 use super::Migration;
 use super::anchore::{Anchore, decoded, items};
-use super::evidence;
 use super::images::Tagged;
+use super::{evidence, hold};
 use crate::exit::{Exit, Failure};
 use crate::parts::Parts;
 use crate::text::short_digest;
@@ -116,6 +116,10 @@ impl Documents {
                 && known.as_ref().is_some_and(|it| it.kedge_analyzer_version.is_none()),
             ..ImageImportRequest::default()
         };
+
+        if known.is_none() || request.force {
+            hold::add(migration, tagged.digest.clone()).await?;
+        }
 
         // The node rejects another Dockerfile for an image that it has.
         let dockerfile = self.dockerfile().filter(|_| known.is_none());

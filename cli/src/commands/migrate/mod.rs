@@ -15,10 +15,10 @@ mod directory;
 mod documents;
 mod evidence;
 mod history;
+mod hold;
 mod images;
 mod journal;
 mod ledger;
-mod pause;
 mod records;
 mod report;
 mod roles;
@@ -261,7 +261,6 @@ async fn migrate(
     let mut changes =
         setup::plan(&node, directory, is_wanted, &converted.secrets, journal, report).await?;
 
-    pause::pause(session.ui, &node, &converted.accounts, directory).await?;
     let late = changes
         .extract_if(.., |change| {
             setup::is_late(change) && converted.accounts.contains(&change.key.account)
@@ -280,12 +279,13 @@ async fn migrate(
     });
     let migrations: Vec<Migration<'_>> = migrations.collect();
 
-    for migration in &migrations {
-        migration.copy().await?;
-    }
-    for migration in &migrations {
-        pause::wait_for_evaluations(migration).await?;
-    }
+    let copy = async {
+        for migration in &migrations {
+            migration.copy().await?;
+        }
+        Ok(())
+    };
+    hold::during(&migrations, copy).await?;
 
     // Archive rules come last, so that they remove no image before it is compared.
     for migration in &migrations {
@@ -293,7 +293,6 @@ async fn migrate(
         migration.attempt("the archive rules", result)?;
     }
 
-    pause::resume(session.ui, &node, directory).await?;
     setup::apply(session.ui, &node, late, journal, report).await
 }
 

@@ -4,7 +4,6 @@
 
 use super::anchore::text;
 use super::journal::{Journal, STARTED, version_of};
-use super::pause;
 use super::report::{Report, Section, object_of};
 use super::roles;
 use crate::commands::config::apply::{self, is_fatal};
@@ -37,9 +36,7 @@ pub(super) async fn plan(
     desired.retain(|it| is_wanted(&it.key));
     remove_unknown_roles(node, &mut desired, report).await?;
 
-    let mut state = node.read_for(&desired).await?;
-    pause::disregard(&mut state, directory)?;
-
+    let state = node.read_for(&desired).await?;
     let problems = validate::problems(node, &desired, &state).await?;
     desired.retain(|resource| problems.iter().all(|it| it.key.as_ref() != Some(&resource.key)));
 

@@ -9,14 +9,14 @@ use crate::commands::db::{Demand, OnDemandDatabase, stored_nvd};
 use crate::exit::Failure;
 use crate::{Session, text};
 use futures::future::{Either, select};
-use kedge_artifact::advisory::{AdvisorySource, Scope};
+use kedge_artifact::advisory::Scope;
+use kedge_artifact::enrichment::RATINGS_MISSING;
 use kedge_artifact::finding::{Finding, Matches};
 use kedge_artifact::problem::Problem;
 use kedge_artifact::sbom::Sbom;
 use kedge_artifact::time::Timestamp;
 use kedge_assess::Threshold;
 use kedge_feeds::dataset::Dataset;
-use kedge_feeds::source::GO_ADVISORIES;
 use kedge_fetch::OnDemand;
 use kedge_fetch::limits::ON_DEMAND_INTERVAL_MS;
 use kedge_layers::manifest::ImageConfig;
@@ -63,14 +63,19 @@ pub(super) async fn find(
         draft.update(database.get(session, &scopes, demand).await?);
     }
 
+    let had_nvd = draft.matches.enrichment.nvd;
+    if draft.matches.has_alpine_packages() && draft.matches.enrichment.kev {
+        draft.update(database.add_exploited(session, &draft.advisories.dataset, demand).await?);
+    }
+
     let cves = draft.cves_to_rate();
     if !cves.is_empty() {
         draft.update(database.rate(session, &cves, &draft.advisories.dataset, demand).await?);
+    }
 
-        // A mirror with only NVD's API delivers all of NVD, which then needs its overrides.
-        if draft.matches.enrichment.nvd {
-            draft.update(database.get(session, &scopes, demand).await?);
-        }
+    // A mirror with only NVD's API delivers all of NVD, which then needs its overrides.
+    if draft.matches.enrichment.nvd && !had_nvd {
+        draft.update(database.get(session, &scopes, demand).await?);
     }
 
     let oldest = nvd_age_max_ms(query, &draft.matches).map(|age_ms| text::now().plus_ms(-age_ms));
@@ -78,8 +83,7 @@ pub(super) async fn find(
         draft.update(database.add_latest(session, &cves, oldest).await?);
     }
 
-    let needs_go = demand.is_gated && draft.lacks_go_advisories(&scopes);
-    if needs_go || needs_more_ratings(query, &draft.matches) {
+    if needs_more_ratings(query, &draft.matches) {
         scopes.extend(OnDemand::rating_scopes());
         draft.update(database.get(session, &scopes, demand).await?);
     }
@@ -227,15 +231,6 @@ impl<'a> Draft<'a> {
         cves.retain(|cve| kedge_feeds::is_cve(cve));
         cves
     }
-
-    /// Advisories of other ecosystems name some Go modules, which matters if a mirror lacks the
-    /// archive for Go.
-    fn lacks_go_advisories(&self, scopes: &BTreeSet<Scope>) -> bool {
-        let dataset = &self.advisories.dataset;
-        scopes.contains(&Scope::of_label("go"))
-            && dataset.part("osv", GO_ADVISORIES).is_none()
-            && !dataset.is_pending("osv")
-    }
 }
 
 /// Returns true if a rating from [`OnDemand::rating_scopes`] could change the exit code, or an output that
@@ -285,5 +280,5 @@ pub(super) fn ratings_not_fetched(
     let what = "other ecosystems may rate the findings without a severity, but their advisories \
                 have not been downloaded; scan once without --offline, or run 'kedgectl db update'";
     (is_missing && needs_more_ratings(query, matches))
-        .then(|| Problem::error("ratings_missing", "", what))
+        .then(|| Problem::error(RATINGS_MISSING, "", what))
 }

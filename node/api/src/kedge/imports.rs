@@ -14,6 +14,7 @@ use std::collections::BTreeMap;
 use utoipa::{IntoParams, ToSchema};
 
 pub use kedge_model::limits::{ANNOTATION_BYTES_MAX, ANNOTATIONS_BYTES_MAX, ANNOTATIONS_MAX};
+pub use kedge_model::source::SourceName;
 
 operations! {
     ApiFamily::Kedge;
@@ -32,6 +33,25 @@ operations! {
     ImportHistory: POST "/kedge/v1/imports/history", InSystem(Permission::UpdateSystemConfig),
         body: HistoryRequest,
         .repeat(Repeat::Idempotent).status(204);
+
+    /// Withhold the notifications about migrated assets for the next ten minutes
+    HoldImports: POST "/kedge/v1/imports/hold", InSystem(Permission::UpdateSystemConfig),
+        body: HoldRequest,
+        .repeat(Repeat::Idempotent).status(204);
+
+    /// Send notifications about migrated assets again
+    ReleaseImports: DELETE "/kedge/v1/imports/hold", InSystem(Permission::UpdateSystemConfig),
+        .repeat(Repeat::Idempotent).status(204);
+}
+
+/// Starts or renews the hold of the request's account.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
+#[serde(deny_unknown_fields)]
+pub struct HoldRequest {
+    /// An asset to add to the hold: the digest of an image, or the ID of a source. It need not exist yet.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub asset: Option<String>,
 }
 
 /// Query of `POST /kedge/v1/imports/sources`.

@@ -11,17 +11,6 @@ use serde_json::Value;
 #[cfg(test)]
 use utoipa::{IntoParams, ToSchema};
 
-/// The parameter in which `kedgectl migrate` lists the endpoints that it has disabled, as JSON.
-pub const PAUSED_ENDPOINTS: &str = "kedge/migration/paused-endpoints";
-
-/// An item of [`PAUSED_ENDPOINTS`].
-#[derive(Debug, Serialize, Deserialize)]
-pub struct PausedEndpoint {
-    pub account: String,
-    pub name: String,
-    pub id: String,
-}
-
 operations! {
     ApiFamily::Kedge;
 

@@ -11,18 +11,21 @@ use crate::Context;
 use crate::error::AppError;
 use crate::limits::{BROKEN_VIEW_INTERVAL, TRIAGE_INTERVAL, TRIAGE_PAUSE_FACTOR, TRIAGE_PAUSE_MAX};
 use crate::tasks;
-use kedge_actors::estate::finding_list::{FindingQuery, Novelty, SightingChanges};
+use kedge_actors::estate::finding_list::{FindingQuery, FindingSet, Novelty, SightingChanges};
 use kedge_actors::runtime::periodic::{RunsOn, Schedule, Task};
 use kedge_actors::tree::Group;
 use kedge_api::kedge::decisions::Selection;
+use kedge_artifact::digest::Digest;
 use kedge_model::first_seen::Update;
 use kedge_model::limits::{SIGHTING_UPDATES_MAX, SIGHTINGS_PER_PAGE, TOPIC_RESOURCES_MAX};
 use kedge_model::tokens::{AccountName, Caller};
 use kedge_model::triage::{LEVEL, NEW_FINDINGS_EVENT, Notice, SavedView};
 use kedge_model::{first_seen, triage};
+use kedge_state::history::hold;
 use kedge_state::{ledger, team, version};
 use parking_lot::Mutex;
-use std::collections::HashMap;
+use std::collections::hash_map::Entry;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -248,15 +251,36 @@ async fn announce(
                 || (needs_fix && it.has_new_fix)
                 || (depends_on_running && it.has_started_running)
         };
-        let own = news
-            .entry((needs_fix, depends_on_running))
-            .or_insert_with(|| Arc::new(changes.news(is_news)));
-        query.findings.among = Some(Arc::clone(own));
+        let rule_news = match news.entry((needs_fix, depends_on_running)) {
+            Entry::Occupied(entry) => entry.into_mut(),
+            Entry::Vacant(entry) => entry.insert(without_held(cx, account, changes.news(is_news))?),
+        };
+        query.findings.among = Some(Arc::clone(rule_news));
 
         exposed::omit_unannounced(cx, account, query)?;
         rule.send(cx, account, None).await?;
     }
     Ok(())
+}
+
+/// Removes the assets that a migration is importing.
+fn without_held(
+    cx: &Context,
+    account: &AccountName,
+    mut news: FindingSet,
+) -> Result<Arc<FindingSet>, AppError> {
+    let now = cx.now();
+    let assets: HashSet<Digest> = news.values().flatten().copied().collect();
+
+    let mut held = HashSet::new();
+    for asset in assets {
+        if cx.handle().read(|view| hold::covers(view, account, &asset, now))? {
+            held.insert(asset);
+        }
+    }
+
+    news.values_mut().for_each(|assets| assets.retain(|asset| !held.contains(asset)));
+    Ok(Arc::new(news))
 }
 
 impl Rule {

@@ -8,7 +8,6 @@ mod disk;
 mod documents;
 mod early;
 mod growth;
-mod migration;
 mod policies;
 
 use crate::Context;
@@ -445,7 +444,6 @@ pub(crate) async fn diagnose(cx: &Context, caller: &Identity) -> Result<Vec<Find
     findings.extend(super::workers::check(cx)?);
     findings.extend(documents::check(cx).await);
     findings.extend(policies::check(cx).await?);
-    findings.extend(migration::check(cx)?);
     findings.extend(crate::runtime::inventory::clusters::check(cx).await);
     findings.extend(growth);
     if let Some(warning) = check_shared_copy(cx).await? {

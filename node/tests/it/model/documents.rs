@@ -30,7 +30,9 @@ pub(super) fn records(advisory: &Advisory, revision: usize) -> Vec<(String, Valu
             let import = json!({"path": Package::GoLibrary.name(), "goos": ["linux"]});
             record["affected"][0]["ranges"][0]["type"] = json!("SEMVER");
             record["affected"][0]["ecosystem_specific"] = json!({"imports": [import]});
-            vec![(format!("vuln.go.dev/ID/{id}.json"), record)]
+
+            let directories = ["vuln.go.dev/ID", "osv-vulnerabilities.storage.googleapis.com/Go"];
+            directories.map(|directory| (format!("{directory}/{id}.json"), record.clone())).into()
         }
         Database::Debian => {
             let urgency = if advisory.is_high { "high" } else { "low" };

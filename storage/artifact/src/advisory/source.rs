@@ -62,6 +62,11 @@ pub trait AdvisorySource {
         self.pending_feed(&Scope::Cpe).is_some()
     }
 
+    /// Returns true if NVD is enabled, but its records of the CVEs in KEV have not been downloaded.
+    fn are_exploited_records_pending(&self) -> bool {
+        false
+    }
+
     /// Returns true if the feed is enabled and its first download is running or has failed.
     fn is_pending(&self, _feed: &str) -> bool {
         false

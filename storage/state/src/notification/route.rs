@@ -2,6 +2,7 @@
 
 use super::{gather, incident, key, pace, query, topic, upgrade};
 use crate::apply::{Result, Work, reject};
+use crate::history::hold;
 use crate::{alert, evaluation, row};
 use kedge_artifact::digest::Digest;
 use kedge_artifact::time::Timestamp;
@@ -56,7 +57,7 @@ pub(crate) fn route_event_to(
 
     let mut endpoints = candidates(work, &event.account)?;
     endpoints.retain(accept);
-    if endpoints.is_empty() || is_repeated_analysis(work, event)? {
+    if endpoints.is_empty() || hold::withholds(work, event)? || is_repeated_analysis(work, event)? {
         return Ok(());
     }
     let kinds = query::kinds(&work.txn)?;
@@ -93,6 +94,9 @@ pub(crate) fn with_recipients(
     event: &EventRecord,
     known_ids: &[String],
 ) -> Result<Vec<String>> {
+    if hold::withholds(work, event)? {
+        return Ok(known_ids.to_vec());
+    }
     let kinds = query::kinds(&work.txn)?;
 
     let mut ids = Vec::new();

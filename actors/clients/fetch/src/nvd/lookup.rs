@@ -71,7 +71,7 @@ async fn batch(
     records(page, cves).map_err(|error| malformed(site, path, &error))
 }
 
-fn malformed(site: &Site<'_>, path: &str, error: &serde_json::Error) -> FetchError {
+pub(super) fn malformed(site: &Site<'_>, path: &str, error: &serde_json::Error) -> FetchError {
     let what = format!("the response is not the expected JSON: {error}");
     FetchError::Content { place: site.base.join(path).to_string(), what }
 }

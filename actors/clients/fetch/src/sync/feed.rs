@@ -7,6 +7,7 @@ use crate::fetcher::{self, FetchResult, Request};
 use crate::http::{Http, RequestStats};
 use crate::limits::{PARALLEL, PUBLIC_COPY_TIMEOUT, RATINGS_TIMEOUT};
 use crate::nvd::latest::prefetch_during;
+use crate::options::NvdSelection;
 use crate::outcome::{
     DocumentResult, DocumentState, DriverResult, DriverState, FeedProgress, Stage,
 };
@@ -17,8 +18,7 @@ use futures::{StreamExt, TryStreamExt};
 use kedge_feeds::Source;
 use kedge_feeds::dataset::{Entry, InputManifest, MissingInput, NORMALIZER_VERSION, RETIRED};
 use kedge_feeds::source::{
-    AMAZON_EXTRAS, Documents, Format, GO_ADVISORIES, NVD_LOOKUPS, is_alpine_community,
-    single_release,
+    AMAZON_EXTRAS, Documents, Format, GO_ADVISORIES, NVD_EXPLOITED, NVD_LOOKUPS, single_release,
 };
 use kedge_task::{Blocking, try_blocking};
 use std::sync::Arc;
@@ -149,9 +149,7 @@ impl FeedSync {
             if is_copy { prefetch_during(work, &site).await? } else { work.await? };
 
         processed.sort_by_key(|(it, _)| requests.iter().position(|r| r.document == it.document));
-        if source.documents == Documents::AlpineReleases {
-            self.require_repositories(source, &mut processed);
-        }
+        self.record_omissions(source, &mut processed);
         let documents = self.commit(source, processed, old, obsolete).await?;
         if let Err(error) = cache.sweep(!is_partial && !is_copy) {
             tracing::warn!(%error, feed = source.name, "failed to delete old cached documents");
@@ -159,26 +157,29 @@ impl FeedSync {
         Ok(Ok(documents))
     }
 
-    /// Records the repository that an Alpine release lacks, because its packages would look clean.
-    /// Without `main.json`, the release has also failed.
-    fn require_repositories(&self, source: &Source, processed: &mut [ProcessedDocument]) {
+    /// Records the absent documents without which packages would look clean. An Alpine release without
+    /// `main.json` has also failed.
+    fn record_omissions(&self, source: &Source, processed: &mut [ProcessedDocument]) {
         let mut state = self.state.lock();
         for (result, _) in processed.iter_mut().filter(|(it, _)| it.state == DocumentState::Absent)
         {
+            // A release without any data is already a gap. Go's own database is another feed.
             let release = result.document.split_inclusive('/').next().unwrap_or_default();
-            if !state.of_feed(source.name).any(|entry| entry.input.document.starts_with(release)) {
+            let is_covered = result.document == GO_ADVISORIES
+                || state.of_feed(source.name).any(|it| it.input.document.starts_with(release));
+            let is_main = source.documents == Documents::AlpineReleases
+                && result.document.ends_with("/main.json");
+            if !(is_covered && (is_main || fewer_findings(result).is_some())) {
                 continue;
             }
 
-            if result.document.ends_with("/main.json") {
+            if is_main {
                 let reason = format!("{}: document was not found", result.location);
                 result.state = DocumentState::Failed { reason, kept: false };
-            } else if !is_alpine_community(&result.document) {
-                continue;
             }
 
-            let (driver, document) = (source.name.to_owned(), result.document.clone());
-            state.missing.insert(MissingInput { driver, document });
+            let driver = source.name.to_owned();
+            state.missing.insert(MissingInput { driver, document: result.document.clone() });
         }
     }
 
@@ -347,6 +348,9 @@ impl FeedSync {
                 try_blocking(move || segment::with_retired(entries, old, &output), stopped).await?;
         }
         drop_superseded(source, &documents, &mut entries);
+        if self.options.nvd == NvdSelection::All && !has_failure {
+            entries.retain(|entry| entry.input.document != NVD_EXPLOITED);
+        }
 
         let mut state = self.state.lock();
         let had_new_document = state.has_new_document;
@@ -403,7 +407,7 @@ impl FeedSync {
 
 /// Returns true if the document has a part of the data in the feed's regular documents.
 fn is_excerpt(document: &str) -> bool {
-    document == NVD_LOOKUPS || single_release(document).is_some()
+    [NVD_LOOKUPS, NVD_EXPLOITED].contains(&document) || single_release(document).is_some()
 }
 
 /// Drops the excerpts of the documents that were read, so that no outdated copy of a record remains.

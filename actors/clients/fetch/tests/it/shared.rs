@@ -67,7 +67,9 @@ impl PublishedCopy {
     fn add_ecosystems(&self) {
         let osv = Source::named("osv").unwrap();
         for document in osv.document_names().unwrap() {
-            if osv.ecosystem_of(document).is_some_and(|name| name != "conancenter") {
+            if osv.ecosystem_of(document).is_some_and(|name| name != "conancenter")
+                || document == kedge_feeds::source::GO_ADVISORIES
+            {
                 self.put_osv(
                     document,
                     &[json!({"id": "TEST-1", "affected": affected("PyPI", "a")})],

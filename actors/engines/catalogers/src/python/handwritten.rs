@@ -3,39 +3,37 @@
 
 use kedge_artifact::package::Package;
 use kedge_artifact::problem::Problem;
+use kedge_version::pep440;
+use std::cmp::Ordering;
+use std::collections::{HashMap, HashSet};
+use std::sync::LazyLock;
 
 /// Code of the gap for such a file.
 pub const REQUIREMENTS_INCOMPLETE: &str = "requirements_incomplete";
 
-/// Popular distributions, each with a dependency that all its recent releases have.
-const DEPENDENCIES: [(&str, &str); 16] = [
-    ("aiohttp", "multidict"),
-    ("boto3", "botocore"),
-    ("celery", "kombu"),
-    ("cryptography", "cffi"),
-    ("django", "sqlparse"),
-    ("fastapi", "starlette"),
-    ("flask", "werkzeug"),
-    ("httpx", "httpcore"),
-    ("jinja2", "markupsafe"),
-    ("matplotlib", "numpy"),
-    ("pandas", "numpy"),
-    ("paramiko", "cryptography"),
-    ("requests", "urllib3"),
-    ("scikit-learn", "scipy"),
-    ("transformers", "tokenizers"),
-    ("uvicorn", "h11"),
-];
+/// Popular distributions, each with `DEPENDENCY:VERSION` for the dependencies that it has had since
+/// that version. `benchmarks/python_dependencies.py` generates the file.
+const DEPENDENCIES: &str = include_str!("../../data/python-dependencies.txt");
 
-/// Returns a gap if a dependency of one of the file's `packages` is not in `is_listed`.
-pub(super) fn gap(
-    path: &str,
-    packages: &[Package],
-    is_listed: impl Fn(&str) -> bool,
-) -> Option<Problem> {
-    let is_needed = |name: &str| packages.iter().any(|it| it.name == name && !it.development);
-    let mut known = DEPENDENCIES.iter().filter(|(name, _)| is_needed(name));
-    let (name, missing) = known.find(|(_, dependency)| !is_listed(dependency))?;
+static BY_NAME: LazyLock<HashMap<&str, &str>> = LazyLock::new(|| {
+    let rows = DEPENDENCIES.lines().filter(|line| !line.starts_with('#'));
+    rows.filter_map(|row| row.split_once(' ')).collect()
+});
+
+fn known_dependencies(package: &Package) -> impl Iterator<Item = &'static str> {
+    let row = BY_NAME.get(package.name.as_str()).copied().unwrap_or_default();
+    let applies = |since| pep440::compare(&package.version, since).is_ok_and(Ordering::is_ge);
+
+    let dependencies = row.split(' ').filter_map(|item| item.split_once(':'));
+    dependencies.filter(move |(_, since)| applies(since)).map(|(name, _)| name)
+}
+
+/// Returns a gap if a dependency of one of the file's `packages` is not in `listed`.
+pub(super) fn gap(path: &str, packages: &[Package], listed: &HashSet<String>) -> Option<Problem> {
+    let mut shipped = packages.iter().filter(|package| !package.development);
+    let (name, missing) = shipped.find_map(|package| {
+        Some((&package.name, known_dependencies(package).find(|name| !listed.contains(*name))?))
+    })?;
 
     let message = format!(
         "the file seems to list only direct dependencies ({name} needs {missing}), so indirect ones \

@@ -12,7 +12,7 @@ use crate::listing::Listing;
 use crate::places::{file_name, joined};
 use crate::{CatalogResult, CatalogerInput};
 use kedge_artifact::package::Package;
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 /// Maximum files reachable from one requirements file. Real projects have fewer than 20.
 const INCLUDES_MAX: usize = 200;
@@ -124,19 +124,18 @@ impl Files<'_> {
         }
 
         let mut found = CatalogResult { fingerprint: inputs.sorted().finish(), ..listing.finish() };
-        let is_listed = |name: &str| self.lists(index, name);
-        found.problems.extend(handwritten::gap(self.files[index].path, &found.packages, is_listed));
+        let listed = self.names_beside(index);
+        found.problems.extend(handwritten::gap(self.files[index].path, &found.packages, &listed));
         found
     }
 
-    /// Returns true if a file in the directory of file `index` lists the distribution.
-    fn lists(&self, index: usize, name: &str) -> bool {
+    /// Returns the distributions that the files in the directory of file `index` list.
+    fn names_beside(&self, index: usize) -> HashSet<String> {
         let directory = |path: &str| path[..path.len() - file_name(path).len()].to_owned();
         let own = directory(self.files[index].path);
 
         let neighbors = self.files.iter().zip(&self.lines).filter(|it| directory(it.0.path) == own);
-        let mut names = neighbors.flat_map(|it| it.1).filter_map(|line| requirement_name(line));
-        names.any(|listed| listed == name)
+        neighbors.flat_map(|it| it.1).filter_map(|line| requirement_name(line)).collect()
     }
 }
 

@@ -4,6 +4,7 @@ use super::index::{IdKind, Place};
 use super::joined::every_release;
 use super::record::{Head, Pieces, Texts, decode, nth};
 use super::{Dataset, DatasetError, Part, id_key, package_key, summary};
+use crate::source::{GO_ADVISORIES, NVD_EXPLOITED};
 use crate::source::{SOURCES, Source};
 use crate::{names, nvd, text};
 use kedge_artifact::advisory::{
@@ -284,8 +285,17 @@ impl AdvisorySource for Dataset {
             && !self.by_id(cve).is_ok_and(|records| records.iter().any(is_from_nvd))
     }
 
+    fn are_exploited_records_pending(&self) -> bool {
+        let manifest = self.manifest();
+        self.pending_feed(&Scope::Cpe).is_some()
+            && manifest.input("nvd", NVD_EXPLOITED).is_none()
+            && !self.kev_entries().keys().all(|cve| manifest.has_nvd_year(cve))
+    }
+
     fn is_pending(&self, feed: &str) -> bool {
-        self.manifest().missing.iter().any(|missing| missing.driver == feed)
+        // The lack of Go's advisories is a gap only for Go modules.
+        let mut missing = self.manifest().missing.iter();
+        missing.any(|missing| missing.driver == feed && missing.document != GO_ADVISORIES)
     }
 
     fn by_id(&self, id: &str) -> Result<Vec<Advisory>, SourceError> {

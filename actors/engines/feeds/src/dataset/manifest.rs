@@ -277,6 +277,12 @@ impl Manifest {
         })
     }
 
+    /// Returns true if the feed is enabled, and lacks any of its documents.
+    #[must_use]
+    pub fn is_incomplete(&self, feed: &str) -> bool {
+        self.missing.iter().any(|missing| missing.driver == feed)
+    }
+
     /// Returns the name of a feed that lacks a document with further findings for `scope`.
     #[must_use]
     pub fn pending_supplement(&self, scope: &Scope) -> Option<&'static str> {

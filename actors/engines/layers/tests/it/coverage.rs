@@ -251,12 +251,12 @@ fn installed_packages_and_requirements_cover_a_manifest() {
         ("api/pyproject.toml", "[project]\ndependencies = ['Flask', 'colorama; os_name==\"nt\"']");
     let metadata = "api/.venv/lib/python3.12/site-packages/flask-3.0.0.dist-info/METADATA";
     assert_eq!(gaps(&project(&[manifest, (metadata, "Name: Flask\nVersion: 3.0.0\n")])), NONE);
-    let pins = "flask==3.0.0\nwerkzeug==3.0.0";
+    let pins = "flask==3.0.0\nclick==8.1.0\nitsdangerous==2.1.2\njinja2==3.1.2\nmarkupsafe==2.1.3";
     assert_eq!(gaps(&project(&[manifest, ("api/requirements.lock", pins)])), NONE);
-    assert_eq!(gaps(&project(&[manifest, ("api/requirements.txt", "pytest==8.0.0")])).len(), 1);
+    assert_eq!(gaps(&project(&[manifest, ("api/requirements.txt", "six==1.16.0")])).len(), 1);
     let computed = ("setup.py", "setup(install_requires=open('requirements.txt').readlines())");
     assert_eq!(gaps(&project(&[computed, ("requirements.txt", pins)])), NONE);
-    assert_eq!(gaps(&project(&[computed, ("requirements-dev.txt", "pytest==8.0.0")])).len(), 1);
+    assert_eq!(gaps(&project(&[computed, ("requirements-dev.txt", "six==1.16.0")])).len(), 1);
 }
 
 #[test]
@@ -608,7 +608,12 @@ fn requirements_without_indirect_dependencies_are_a_gap() {
     let handwritten = ("requirements.txt", "Flask==3.0.0");
     assert_eq!(gaps(&project(&[handwritten])), ["requirements_incomplete /requirements.txt"]);
 
-    assert_eq!(gaps(&project(&[("requirements.txt", "Flask==3.0.0\nWerkzeug==3.0.1")])), NONE);
+    assert_eq!(gaps(&project(&[("requirements.txt", "Jinja2==3.1.2\nMarkupSafe==2.1.3")])), NONE);
+
+    // The dependency is newer than this release.
+    assert_eq!(gaps(&project(&[("requirements.txt", "Django==1.11")])), NONE);
+    assert_eq!(gaps(&project(&[("requirements.txt", "Django==4.2")])).len(), 1);
+
     assert_eq!(gaps(&project(&[("docs/requirements.txt", handwritten.1)])), NONE);
 
     let installed = (

@@ -44,7 +44,8 @@ pub(crate) fn names(package: &Package, naming: Naming) -> Vec<Name> {
             // Alpine appends the build number to Java's version: `17.0.13_p11`.
             let is_jvm = scheme_of(&product) == Scheme::Jvm;
             let release = version.split_once("_p").filter(|_| is_jvm);
-            Name { product, version: release.map_or(version, |(release, _)| release).to_owned() }
+            let version = release.map_or(version, |(release, _)| release);
+            Name { product, version: release_time(version).unwrap_or_else(|| version.to_owned()) }
         };
         names.extend(products.into_iter().map(name));
     }
@@ -54,6 +55,19 @@ pub(crate) fn names(package: &Package, naming: Naming) -> Vec<Name> {
 
     // A library is not the program with the same name.
     if matches!(naming, Naming::Library(_)) { names } else { with_aliases(names) }
+}
+
+/// Returns NVD's spelling of a version that is a time. Alpine writes MinIO's `2025-05-24t17-08-30z` as
+/// `0.20250524.170830`.
+fn release_time(version: &str) -> Option<String> {
+    let (date, time) = version.strip_prefix("0.")?.split_once('.')?;
+    let is_digits =
+        |text: &str, count| text.len() == count && text.bytes().all(|it| it.is_ascii_digit());
+
+    (is_digits(date, 8) && is_digits(time, 6)).then(|| {
+        let day = [&date[..4], &date[4..6], &date[6..]].join("-");
+        format!("{day}t{}z", [&time[..2], &time[2..4], &time[4..]].join("-"))
+    })
 }
 
 /// Appends the other CPEs that feeds use for the same products.

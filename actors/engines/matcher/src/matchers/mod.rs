@@ -19,7 +19,7 @@ mod rust;
 use std::borrow::Cow;
 use std::collections::{BTreeMap, HashSet};
 
-use kedge_artifact::advisory::{AdvisorySource, Level, Scope};
+use kedge_artifact::advisory::{AdvisorySource, Level, Scope, Vulnerability};
 use kedge_artifact::finding::MatchRule;
 use kedge_artifact::package::{Family, Package, PackageId, PackageKind};
 use kedge_artifact::problem::{Problem, ProblemSeverity};
@@ -153,6 +153,8 @@ pub(crate) enum Role {
     /// Applies only to IDs that the base data lacks. For example, a RHEL rebuild uses RHEL's
     /// advisories in this role.
     Disclosure,
+    /// Like `Disclosure`, but only for known exploited vulnerabilities.
+    Exploited,
     /// Only the fixes apply (EUS, ESM).
     Channel,
 }
@@ -174,6 +176,11 @@ impl Lookup<'_> {
     /// Returns true if the name is a short name that several packages may share.
     pub(crate) fn is_short(&self) -> bool {
         self.scope.is_short(&self.name)
+    }
+
+    /// Returns false if the role excludes the record.
+    pub(crate) fn uses(&self, record: &Vulnerability, source: &dyn AdvisorySource) -> bool {
+        self.role != Role::Exploited || source.kev(&record.id).is_some()
     }
 }
 

@@ -81,8 +81,11 @@ pub(super) fn plan_versions<'a>(
             role,
         }));
     }
-    if context.uses_nvd_for_os {
-        plan.lookups.extend(cpe::cpe_lookups(package, kinds::Naming::Upstream, Role::Disclosure));
+
+    // Alpine's feed lists only fixes. NVD's other records have too many false positives for a default.
+    if context.uses_nvd_for_os || chosen.is_alpine {
+        let role = if context.uses_nvd_for_os { Role::Disclosure } else { Role::Exploited };
+        plan.lookups.extend(cpe::cpe_lookups(package, kinds::Naming::Upstream, role));
     }
     plan
 }

@@ -151,6 +151,25 @@ fn alpine_uses_nvd_for_unfixed_vulnerabilities_if_enabled() {
 }
 
 #[test]
+fn alpine_uses_nvd_for_known_exploited_vulnerabilities_by_default() {
+    let nvd = |id: &str| row("cpe", "haxx:curl", id).fixed("8.6.0");
+    let mut feed = feed(vec![
+        row("alpine:3.19", "curl", "CVE-fixed").fixed("8.5.0-r0"),
+        row("alpine:", "curl", "CVE-rejected").unaffected().versions(&[]),
+        nvd("CVE-fixed"),
+        nvd("CVE-rejected"),
+        nvd("CVE-exploited"),
+        nvd("CVE-other"),
+    ]);
+    feed.kev = ["CVE-fixed", "CVE-rejected", "CVE-exploited"].map(String::from).into();
+    let libcurl = source(package(Apk, "libcurl", "8.5.0-r0"), "curl", None);
+
+    let result = matches(distro("alpine", "3.19.1"), vec![libcurl], &feed);
+
+    assert_eq!(found(&result), ["CVE-exploited libcurl"]);
+}
+
+#[test]
 fn the_build_number_of_alpines_openjdk_is_not_compared_with_nvd() {
     let feed = feed(vec![
         row("alpine:3.19", "curl", "CVE-other").fixed("8.5.0-r0"),
@@ -163,6 +182,21 @@ fn the_build_number_of_alpines_openjdk_is_not_compared_with_nvd() {
     let result = matches_with(distro("alpine", "3.19.1"), vec![java], &feed, &options);
 
     assert_eq!(found(&result), ["CVE-open openjdk17-jre"]);
+}
+
+#[test]
+fn a_version_that_is_a_time_is_compared_in_the_spelling_of_nvd() {
+    let mut feed = feed(vec![
+        row("alpine:3.19", "curl", "CVE-other").fixed("8.5.0-r0"),
+        row("cpe", "minio:minio", "CVE-open").fixed("2025-05-24t17-08-31z"),
+        row("cpe", "minio:minio", "CVE-fixed").fixed("2023-03-20t20-16-18z"),
+    ]);
+    feed.kev = ["CVE-open", "CVE-fixed"].map(String::from).into();
+    let minio = package(Apk, "minio", "0.20250524.170830-r5");
+
+    let result = matches(distro("alpine", "3.19.1"), vec![minio], &feed);
+
+    assert_eq!(found(&result), ["CVE-open minio"]);
 }
 
 /// Assigned CPEs supplement the ecosystem's data and replace guessed CPEs.

@@ -1,6 +1,6 @@
 //! Watched repositories.
 
-use super::{Kind, Mistake, Settings, Update, mistake};
+use super::{Kind, Mistake, Settings, Update, mistake, without_defaults};
 use crate::commands::config::node::Node;
 use crate::commands::config::resource::{Key, Resource};
 use crate::exit::Failure;
@@ -14,12 +14,13 @@ use kedge_artifact::image::Platform;
 use kedge_artifact::reference::Reference;
 use kedge_client::Client;
 use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct Watch {
     pub(crate) paused: bool,
-    pub(crate) follow_tags: bool,
+    pub(crate) follow_tags: Option<bool>,
     pub(crate) exclude_existing_tags: bool,
     pub(crate) tags: TagSelection,
     pub(crate) platforms: Vec<String>,
@@ -33,7 +34,7 @@ impl Settings for Watch {
             client.call(ListRepositories {}).await?.repositories.into_iter().map(|row| {
                 let settings = Self {
                     paused: !row.active,
-                    follow_tags: row.follow_tags,
+                    follow_tags: Some(row.follow_tags),
                     exclude_existing_tags: row.excludes_existing_tags,
                     tags: row.tags,
                     platforms: row.platforms,
@@ -51,7 +52,7 @@ impl Settings for Watch {
 
         let body = WatchRequest {
             repository: update.name(),
-            follow_tags: Some(self.follow_tags),
+            follow_tags: Some(self.follow_tags != Some(false)),
             exclude_existing_tags,
             tags: Some(self.tags),
             platforms: Some(self.platforms),
@@ -68,6 +69,12 @@ impl Settings for Watch {
 
     async fn delete(update: Update<'_, Self>) -> Result<(), Failure> {
         Ok(update.client.send(DeleteSubscription { subscription_id: update.id.to_owned() }).await?)
+    }
+
+    fn to_spec(&self) -> Value {
+        let mut spec = without_defaults(json!(self));
+        spec["follow_tags"] = (self.follow_tags != Some(false)).into();
+        spec
     }
 
     fn normalize(&mut self, key: &mut Key) -> Result<(), Mistake> {

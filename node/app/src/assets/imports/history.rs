@@ -1,4 +1,4 @@
-//! The dates and authors of a migrated asset.
+//! The dates and authors of a migrated asset, and the hold on its notifications.
 
 use super::parse_tags;
 use crate::Context;
@@ -7,7 +7,8 @@ use crate::error::AppError;
 use crate::identity::Identity;
 use kedge_actors::checks::names;
 use kedge_api::kedge::imports::{
-    AnnotationAuthor, FindingDate, HISTORY_START, HistoryRequest, ImportHistory,
+    AnnotationAuthor, FindingDate, HISTORY_START, HistoryRequest, HoldImports, HoldRequest,
+    ImportHistory, ReleaseImports,
 };
 use kedge_api::names::NAME_BYTES_MAX;
 use kedge_artifact::advisory::FixState;
@@ -18,10 +19,43 @@ use kedge_model::asset::StoredAsset;
 use kedge_model::first_seen::{FindingKey, Sighting, Urgency};
 use kedge_model::history::{AssetHistory, AssetId, Authorship, Change};
 use kedge_model::permission::Permission;
+use kedge_state::history::hold;
 use kedge_state::row::StateError;
 use kedge_state::{first_seen, listing};
 use kedge_storage::kv::View;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+
+pub(super) async fn hold_imports(
+    cx: &Context,
+    caller: &Identity,
+    HoldImports { body }: HoldImports,
+) -> Result<(), AppError> {
+    let HoldRequest { asset } = body;
+    let parse = |name: String| match name.parse() {
+        Ok(asset) if name.len() <= NAME_BYTES_MAX => Ok(asset),
+        Ok(_) | Err(_) => {
+            Err(AppError::invalid("asset: give the digest of an image, or the ID of a source"))
+        }
+    };
+    let asset = asset.map(parse).transpose()?;
+
+    cx.change(caller.caller(), Change::Hold { account: caller.account.clone(), asset }).await?;
+    Ok(())
+}
+
+pub(super) async fn release_imports(
+    cx: &Context,
+    caller: &Identity,
+    _: ReleaseImports,
+) -> Result<(), AppError> {
+    let account = &caller.account;
+    loop {
+        cx.change(caller.caller(), Change::Release { account: account.clone() }).await?;
+        if cx.handle().read(|view| hold::is_released(view, account))? {
+            return Ok(());
+        }
+    }
+}
 
 pub(super) async fn import_history(
     cx: &Context,

@@ -34,6 +34,8 @@ pub(crate) fn handlers() -> Handlers<Operations> {
         .add_http(import_image)
         .add_http(import_source)
         .add(super::history::import_history)
+        .add(super::history::hold_imports)
+        .add(super::history::release_imports)
 }
 
 async fn read_json_part<T: DeserializeOwned>(part: Part) -> Result<T, AppError> {
