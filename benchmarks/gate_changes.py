@@ -63,15 +63,19 @@ def main() -> None:
     images = sum(map(is_image, targets))
 
     with results_page.recording("gate-changes", arguments.kedgectl), tempfile.TemporaryDirectory() as work:
-        print(f"Targets: {len(targets) - images} repositories and {images} images. These have changed:\n")
-        print("| Target | Exit code before | Exit code now | New findings | Lost findings | New gaps |")
-        print("| --- | --- | --- | --- | --- | --- |")
+        results = {
+            target.name.replace("+", "/"): (scan(arguments.old, Path(work, "old"), target), scan(arguments.kedgectl, Path(work, "new"), target))
+            for target in targets
+        }
+        passed = [new for old, new in results.values() if old.exit_code == 0]
+        failing = sum(new.exit_code != 0 for new in passed)
 
-        for target in targets:
-            old = scan(arguments.old, Path(work, "old"), target)
-            new = scan(arguments.kedgectl, Path(work, "new"), target)
+        print(f"Targets: {len(targets) - images} repositories and {images} images. {len(passed)} passed before, and {failing} of them no longer do.\n")
+        print("| Changed target | Exit code before | Exit code now | New findings | Lost findings | New gaps |")
+        print("| --- | --- | --- | --- | --- | --- |")
+        for name, (old, new) in results.items():
             if old != new:
-                print(row(target.name.replace("+", "/"), old, new))
+                print(row(name, old, new))
 
 
 if __name__ == "__main__":

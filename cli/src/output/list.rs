@@ -1,6 +1,8 @@
 //! Lists and single objects in every list format.
 
 use crate::anchorectl;
+use crate::commands::scan::document::GateDocument;
+use crate::commands::scan::reports::GateReport;
 use crate::exit::Failure;
 use crate::output::table::{Cell, Table};
 use crate::output::{API_VERSION, Out, Spec, named, pretty};
@@ -62,6 +64,9 @@ pub(crate) struct ListOutput {
     /// Replaces the items in AnchoreCTL's `json` format.
     #[arg(skip)]
     anchorectl_json: Option<Box<Value>>,
+    /// The result of a CI gate, for the `json` and `markdown` formats.
+    #[arg(skip)]
+    gate: Option<GateDocument>,
 }
 
 /// How a column adapts to a narrow terminal.
@@ -149,6 +154,14 @@ struct Single<'a, T> {
     item: &'a T,
 }
 
+#[derive(Serialize)]
+struct Gated<'a, T> {
+    #[serde(flatten)]
+    document: &'a T,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    gate: Option<&'a GateDocument>,
+}
+
 impl ListOutput {
     pub(crate) fn of(spec: Spec<Format>, no_header: bool) -> Self {
         Self { output: vec![spec], no_header, ..Self::default() }
@@ -164,6 +177,10 @@ impl ListOutput {
     pub(crate) fn with_anchorectl_json(&self, document: &impl Serialize) -> Result<Self, Failure> {
         let document = anchorectl::is_invoked().then(|| value(document)).transpose()?;
         Ok(Self { anchorectl_json: document.map(Box::new), ..self.clone() })
+    }
+
+    pub(crate) fn with_gate(&self, gate: Option<&GateReport>) -> Self {
+        Self { gate: gate.map(GateDocument::from), ..self.clone() }
     }
 
     pub(crate) fn has(&self, format: Format) -> bool {
@@ -186,7 +203,7 @@ impl ListOutput {
             return self.response.as_ref().map_or_else(|| pretty(bare), pretty);
         }
         if !anchorectl::is_invoked() {
-            return pretty(wrapped);
+            return pretty(&Gated { document: wrapped, gate: self.gate.as_ref() });
         }
         let document = self.anchorectl_json.as_deref().cloned().map_or_else(|| value(bare), Ok)?;
         pretty(&anchorectl::json::camel_case(document))
@@ -312,7 +329,10 @@ impl ListOutput {
             }
             Format::JsonLines => lines(items)?,
             Format::Csv => table(true).csv(!self.no_header).into_bytes(),
-            Format::Markdown => table(true).markdown().into_bytes(),
+            Format::Markdown => {
+                let gate = self.gate.as_ref().map(GateDocument::markdown);
+                (table(true).markdown() + &gate.unwrap_or_default()).into_bytes()
+            }
             Format::Name => {
                 names(items.iter().filter_map(|item| Some((columns.first()?.cell)(item))))
             }

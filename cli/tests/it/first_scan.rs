@@ -274,6 +274,17 @@ fn an_alpine_gate_without_nvd_is_incomplete_until_the_feed_is_disabled() {
 }
 
 #[test]
+fn an_alpine_gate_without_kev_is_incomplete() {
+    let mut documents = alpine_with_kev();
+    documents.retain(|document| !kev().contains(document));
+
+    let run = Scanner::new(documents).scan(CURL, &["--fail-on", "high"]);
+
+    assert_eq!(run.code, 1, "{run:?}");
+    assert!(run.stderr.contains("if a mirror omits KEV"), "{run:?}");
+}
+
+#[test]
 fn a_go_gate_is_incomplete_if_the_mirror_lacks_the_malware_records() {
     let ranges = json!([{"type": "SEMVER", "events": [{"introduced": "0"}]}]);
     let affected =

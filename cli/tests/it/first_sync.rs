@@ -1,10 +1,10 @@
 //! Commands against a node whose first feed sync has not finished.
 
+use crate::node::{DIGEST, VULNERABILITIES, image};
 use crate::run::{Home, Run};
 use crate::stub::{Stub, StubResponse};
 use serde_json::{Value, json};
 
-const DIGEST: &str = "sha256:1111111111111111111111111111111111111111111111111111111111111111";
 const STATUS: &str = "GET /kedge/v1/feeds/status";
 
 fn run(answers: Vec<StubResponse>, arguments: &[&str]) -> Run {
@@ -21,7 +21,10 @@ fn gate(code: &str, status: Option<Value>) -> Run {
     let gap = json!({"code": code, "message": "missing", "count": 1, "places": []});
     let answer = json!({"image_digest": DIGEST, "vulnerability_type": "all",
         "vulnerabilities": [], "kedge_not_checked": [gap]});
-    let mut answers = vec![("GET /v2/images/", 200, answer.to_string())];
+    let mut answers = vec![
+        (VULNERABILITIES, 200, answer.to_string()),
+        ("GET /v2/images/", 200, image("analyzed").to_string()),
+    ];
     answers.extend(status.map(|status| (STATUS, 200, status.to_string())));
     let run = run(answers, &["image", "vuln", DIGEST, "--fail-on", "high"]);
     assert!(run.code == 1 && run.stderr.contains("[scan_incomplete]"), "{run:?}");

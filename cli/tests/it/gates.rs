@@ -267,13 +267,106 @@ async fn a_gate_on_a_tag_covers_its_current_images_on_every_platform() {
 
         let arm = vulnerable().architecture("arm64").build();
         site.registry.push(repository, "arm", &arm);
-        let (index, _) = site.registry.push_index(repository, "2", &[&clean, &arm]);
+        let (index, digest) = site.registry.push_index(repository, "2", &[&clean, &arm]);
         site.expect(&format!("image add {index} --platform amd64 --wait"), 0);
+        let pinned = site.expect(&gate(&format!("{index}@{digest}")), 1);
+        assert!(pinned.stderr.contains("platform_not_checked"), "{pinned:?}");
         site.expect(&gate(&index), 2);
+        site.expect(&gate(&digest), 2);
+        site.expect(&format!("image check {index} --gate --baseline {index}"), 0);
 
         let scan = site.expect(&format!("scan {index} --platform linux/amd64 --fail-on high"), 0);
         assert!(scan.stdout.contains("linux/amd64, but not those for linux/arm64"), "{scan:?}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_application_gate_follows_a_tag_back_to_an_earlier_image() {
+    let site = Site::start().await;
+    let vulnerable = layers("acme-parse").build();
+    let tag = site.add("web", &vulnerable).await;
+    site.expect(&format!("application add shop 1 --tag {tag}"), 0);
+
+    for gate in ["check shop --gate", "vuln shop --fail-on high"] {
+        for (image, code) in [(&layers("nothing").build(), 0), (&vulnerable, 2)] {
+            site.registry.push("web", "1", image);
+            site.expect(&format!("application {gate}"), code);
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_tag_of_an_imported_image_is_resolved_once_the_image_is_pushed() {
+    let site = Site::start().await;
+    let clean = layers("nothing").build();
+    let vulnerable = layers("acme-parse").build();
+
+    let tag = site.registry.push("web", "1", &vulnerable);
+    let build = site.registry.push("builds", "1", &clean);
+    site.expect(&format!("image add {tag} --from registry:{build}"), 0);
+    site.expect(&format!("image check {tag} --gate"), 0);
+
+    site.registry.push("web", "1", &clean);
+    site.registry.push("web", "1", &vulnerable);
+    site.expect(&format!("image check {tag} --gate"), 2);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_reports_of_a_nodes_gates_show_why_they_failed() {
+    let site = Site::start().await;
+    let tag = site.add("web", &layers("acme-used").build()).await;
+    site.expect(&format!("application add shop 1 --tag {tag}"), 0);
+
+    let image_gate = format!("image vuln {tag} --fail-on-kev");
+    for gate in
+        [&image_gate, "application vuln shop --fail-on-kev", "application check shop --gate"]
+    {
+        assert_eq!(site.expect(&format!("{gate} -o json"), 2).json()["gate"]["result"], "failed");
+        assert!(site.expect(&format!("{gate} -o markdown"), 2).stdout.contains("**gate failed"));
+    }
+    site.expect(&format!("image check {tag} --gate --baseline {tag}"), 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_reads_the_lock_file_of_a_bundle_through_an_import() {
+    let site = Site::start().await;
+    let packages = json!({"": {"dependencies": {"acme-parse": "1"}}, "node_modules/acme-parse": {"version": "1.0.0"}});
+    let lock = json!({"lockfileVersion": 3, "packages": packages}).to_string();
+    let files = [("app/package-lock.json", lock.as_bytes()), ("app/dist/server.js", b"run()")];
+    let tag = site.add("web", &layers("nothing").layer(&files).build()).await;
+    site.expect(&format!("image check {tag} --gate"), 1);
+
+    site.expect(&format!("image add {tag} --from registry --force --catalogers +declared"), 0);
+
+    site.expect(&format!("image check {tag} --gate"), 2);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_higher_minor_version_does_not_supersede_an_image() {
+    let site = Site::start().await;
+    site.expect("asset settings --supersede --retire-inactive", 0);
+
+    for (version, part) in [("5.1.6", "acme-hot"), ("5.1.7", "acme-parse"), ("5.2.0", "nothing")] {
+        site.node.analyze(&site.registry.push("lib", version, &layers(part).build())).await;
+    }
+
+    // Only 5.1.6 is superseded.
+    site.node.node().system().tasks().run_now("supersede_builds");
+    let is_settled = |page: &Value| {
+        page["rows"].as_array().unwrap().len() == 1 && page.to_string().contains("acme-parse")
+    };
+    site.node.admin.until("/kedge/v1/findings?group=finding", is_settled).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_second_project_does_not_replace_a_source() {
+    let site = Site::start().await;
+    crate::baseline::project(&site.home, "api", &["acme-parse@1.0.0"]);
+    crate::baseline::project(&site.home, "web", &["acme-new@1.2.0"]);
+
+    site.expect("source add git.example/shop@4f --from api", 0);
+    site.expect("source add git.example/shop@4f --from web", 1);
+    site.open_finding_count(1).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -286,6 +379,9 @@ async fn nothing_to_check_never_passes() {
             site.expect(&format!("scan dir:empty {gate}"), 1).stderr.contains("nothing_to_check")
         );
     }
+
+    put(&site.home.path("module"), "go.mod", "module example.org/tool\ngo 1.25\n");
+    site.expect("scan dir:module --fail-on high", 0);
 
     let image = ImageBuilder::new().layer(&[("app/README", b"no packages".as_slice())]).build();
     let tag = site.add("empty", &image).await;
@@ -320,6 +416,12 @@ async fn every_report_shows_a_secret_in_the_configuration() {
         assert!(report.contains("history"), "{format}: {report}");
         assert!(!report.contains(&token()), "{format}");
     }
+
+    let with_variable = layers("nothing").variable(&format!("TOKEN={}", token())).build();
+    site.expect(
+        &format!("scan {} --fail-on-secrets", site.registry.push("api", "1", &with_variable)),
+        2,
+    );
 
     // The layers are those of an image that the node has analyzed.
     site.add("base", &layers("nothing").build()).await;

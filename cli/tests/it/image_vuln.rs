@@ -1,6 +1,6 @@
 //! `image vuln` and `image check`: short names, order, filters, reports and warnings.
 
-use crate::node::{DIGEST, home, image};
+use crate::node::{DIGEST, VULNERABILITIES, home, image};
 use crate::stub::Stub;
 use serde_json::{Value, json};
 
@@ -29,7 +29,8 @@ fn node(tags: &[&str], response: &Value) -> Stub {
     Stub::new(vec![
         ("GET /v2/images?full_tag=q.io%2Fapp%3A1", 200, json!({"items": [images[0]]}).to_string()),
         ("GET /v2/images?", 200, json!({"items": []}).to_string()),
-        ("GET /v2/images/", 200, response.to_string()),
+        (VULNERABILITIES, 200, response.to_string()),
+        ("GET /v2/images/", 200, image("analyzed").to_string()),
         ("GET /kedge/v1/images?", 200, page.to_string()),
     ])
 }

@@ -9,6 +9,9 @@ use std::os::unix::fs::PermissionsExt;
 pub(crate) const DIGEST: &str =
     "sha256:1111111111111111111111111111111111111111111111111111111111111111";
 
+pub(crate) const VULNERABILITIES: &str =
+    "GET /v2/images/sha256:1111111111111111111111111111111111111111111111111111111111111111/vuln/";
+
 pub(crate) fn image(status: &str) -> Value {
     json!({
         "image_digest": DIGEST, "parent_digest": DIGEST, "account_name": "admin",
@@ -234,7 +237,8 @@ fn vulnerabilities_by_tag_with_gate_and_gaps() {
             json!({"items": [image("analyzed")]}).to_string(),
         ),
         ("GET /v2/images?", 200, json!({"items": []}).to_string()),
-        ("GET /v2/images/", 200, answer.to_string()),
+        (VULNERABILITIES, 200, answer.to_string()),
+        ("GET /v2/images/", 200, image("analyzed").to_string()),
         ("GET /kedge/v1/images/", 200, of_tag.to_string()),
     ]);
     let home = home(&stub);

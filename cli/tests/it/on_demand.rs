@@ -42,6 +42,27 @@ fn scan(home: &Home, flags: &[&str]) -> (String, Vec<String>) {
 }
 
 #[test]
+fn old_data_is_a_gap_without_a_flag() {
+    let mut home = home();
+    home.set("KEDGE_DB_DIR", "db");
+    assert_eq!(scan(&home, &[]).1, [""; 0]);
+
+    for entry in fs::read_dir(home.path("db/generations")).unwrap() {
+        let path = entry.unwrap().path();
+        let mut manifest: serde_json::Value =
+            serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
+        for driver in manifest["drivers"].as_array_mut().unwrap() {
+            for input in driver["inputs"].as_array_mut().unwrap() {
+                input["fetched"] = json!("2020-01-01T00:00:00Z");
+            }
+        }
+        fs::write(path, manifest.to_string()).unwrap();
+    }
+
+    assert_eq!(scan(&home, &["--offline"]).1, ["advisory_data_outdated"]);
+}
+
+#[test]
 fn a_scan_fetches_its_data_and_ratings_once() {
     let home = home();
     let offline = home.run(&["scan", "app.tar", "--offline"]);

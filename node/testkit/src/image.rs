@@ -52,6 +52,7 @@ pub struct ImageBuilder {
     layers: Vec<(Blob, String)>,
     history: Vec<Value>,
     labels: BTreeMap<String, String>,
+    variables: Vec<String>,
     architecture: Option<&'static str>,
     os: Option<&'static str>,
     os_version: Option<&'static str>,
@@ -131,6 +132,13 @@ impl ImageBuilder {
         self
     }
 
+    /// `assignment` is `NAME=VALUE`.
+    #[must_use]
+    pub fn variable(mut self, assignment: &str) -> Self {
+        self.variables.push(assignment.to_owned());
+        self
+    }
+
     #[must_use]
     pub fn build(self) -> Image {
         let diff_ids: Vec<&String> = self.layers.iter().map(|(_, diff_id)| diff_id).collect();
@@ -143,6 +151,9 @@ impl ImageBuilder {
             "rootfs": {"type": "layers", "diff_ids": diff_ids},
             "history": self.history,
         });
+        if !self.variables.is_empty() {
+            config["config"]["Env"] = json!(self.variables);
+        }
         if let Some(version) = self.os_version {
             config["os.version"] = json!(version);
         }

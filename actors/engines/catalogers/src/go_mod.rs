@@ -1,5 +1,5 @@
 //! `go.mod`: the main module's requirements after applying `replace` and `exclude`. Since Go 1.17
-//! the file lists every module in the build. `go.work` is not read, because it lists directories.
+//! the file lists every module in the build. Of `go.work`, only the replacements are read.
 //!
 //! Format: go.dev/ref/mod, "go.mod files".
 
@@ -8,23 +8,27 @@ use super::places::file_name;
 use super::{CatalogResult, Cataloger, CatalogerInput, Reads, Want};
 use kedge_artifact::go::GoCode;
 use kedge_artifact::package::{Package, PackageDetails, PackageKind};
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
+
+/// The first minor version of Go whose `go.mod` lists every module in the build.
+const COMPLETE_SINCE: u32 = 17;
 
 pub(super) const CATALOGER: Cataloger = Cataloger {
     name: "go-mod",
-    about: "required Go modules: go.mod",
+    about: "required Go modules: go.mod, go.work",
     reads: Reads::Declared,
-    version: 2,
-    endings: &["go.mod"],
+    version: 3,
+    endings: &["go.mod", "go.work"],
     wants,
     catalog,
 };
 
 fn wants(path: &str, _mode: u32, _size: u64) -> Want {
     // The go.mod files in the module cache list only each module's minimum requirements.
-    match file_name(path) == "go.mod" && !path.contains("pkg/mod/") {
-        true => Want::Whole { bytes_max: TEXT_BYTES_MAX },
-        false => Want::No,
+    if ["go.mod", "go.work"].contains(&file_name(path)) && !path.contains("pkg/mod/") {
+        Want::Whole { bytes_max: TEXT_BYTES_MAX }
+    } else {
+        Want::No
     }
 }
 
@@ -38,6 +42,8 @@ struct Directives<'a> {
     /// version.
     replace: HashMap<(&'a str, &'a str), (&'a str, &'a str)>,
     module: bool,
+    /// The minor version in the `go` directive.
+    go_minor: Option<u32>,
     /// The first unrecognized line.
     odd: Option<&'a str>,
 }
@@ -45,6 +51,9 @@ struct Directives<'a> {
 fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
     let content = json::text(file.bytes);
     let directives = directives(&content);
+    if file_name(file.path) == "go.work" {
+        return replacements(file.path, &directives);
+    }
     if !directives.module {
         return listing::malformed(file.path, "go_mod_malformed", "missing 'module' directive");
     }
@@ -52,6 +61,14 @@ fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
     if let Some(line) = directives.odd {
         lock.degraded("go_mod_line_malformed", format_args!("cannot parse line {line:?}"));
     }
+    if directives.go_minor.is_some_and(|minor| minor < COMPLETE_SINCE)
+        && !directives.require.is_empty()
+    {
+        let what = "the file is for a Go version before 1.17, so it may omit indirect dependencies; run \
+                    `go mod tidy -go=1.17`, or scan the built program";
+        lock.degraded("go_mod_incomplete", what);
+    }
+
     for (path, version) in &directives.require {
         if directives.exclude.contains(&(*path, *version)) {
             // The required version is excluded. Go selects the next higher version, which this file
@@ -81,6 +98,17 @@ fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
                 format_args!("invalid path or version for module {path:?}"),
             ),
         }
+    }
+    lock.finish()
+}
+
+/// Lists the modules that a workspace builds instead of those that its members require.
+fn replacements(path: &str, directives: &Directives<'_>) -> CatalogResult {
+    let modules: BTreeSet<_> = directives.replace.values().collect();
+
+    let mut lock = Listing::of(path);
+    for package in modules.into_iter().filter_map(|(path, version)| listed(path, version)) {
+        lock.put(package);
     }
     lock.finish()
 }
@@ -126,6 +154,9 @@ impl<'a> Directives<'a> {
     fn take(&mut self, verb: &str, rest: &[&'a str]) -> bool {
         match (verb, rest) {
             ("module", [_]) => self.module = true,
+            ("go", [version]) => {
+                self.go_minor = version.split('.').nth(1).and_then(|it| it.parse().ok())
+            }
             ("require", [path, version]) => self.require.push((path, version)),
             ("exclude", [path, version]) => {
                 self.exclude.insert((path, version));
@@ -143,7 +174,7 @@ impl<'a> Directives<'a> {
                 self.replace.insert((path, version), (new, at));
             }
             ("require" | "exclude" | "replace" | "module", _) => return false,
-            // `go`, `toolchain`, `retract`, `tool`, `godebug`, `ignore` and future directives add
+            // `use`, `toolchain`, `retract`, `tool`, `godebug`, `ignore` and future directives add
             // no module to the build.
             _ => return verb.bytes().all(|byte| byte.is_ascii_lowercase()),
         }
@@ -199,6 +230,27 @@ mod tests {
         assert_eq!(codes(&found), ["version_not_exact"]);
         assert!(found.problems[0].message.contains("no exact version: 1 ("));
         survives(bytes, read);
+    }
+
+    #[test]
+    fn a_workspace_adds_its_replacements() {
+        let bytes =
+            b"go 1.25\nuse ./app\nreplace a.org/b => a.org/b v1.0.0\nreplace a.org/c => ../c\n";
+
+        let found = catalog(CatalogerInput { path: "go.work", bytes });
+
+        assert_eq!(purls(&found), ["pkg:golang/a.org/b@v1.0.0"]);
+        assert_eq!(codes(&found), [""; 0]);
+    }
+
+    #[test]
+    fn requirements_from_before_go_1_17_are_incomplete() {
+        assert_eq!(
+            codes(&read(b"module x\ngo 1.16\nrequire a.org/b v1.0.0")),
+            ["go_mod_incomplete"]
+        );
+        assert_eq!(codes(&read(b"module x\ngo 1.17\nrequire a.org/b v1.0.0")), [""; 0]);
+        assert_eq!(codes(&read(b"module x\ngo 1.16")), [""; 0]);
     }
 
     #[test]

@@ -478,7 +478,7 @@ fn outcome(item: &Item<'_>, cover: &Cover<'_>) -> (Option<Leftover>, bool) {
         Role::LockFile(kind) if cover.read_locks.contains_key(&(kind, item.root())) => None,
         Role::LockFile(PackageKind::Npm) if cover.bundled.contains(item.root()) => {
             let cause = "the image has this project's built code without node_modules, so its \
-                 dependencies are unknown; add `--catalogers +declared`, or for a node, import the SBOM of such a scan";
+                 dependencies are unknown; add `--catalogers +declared` to `scan`, or to `image add --from registry --force`";
             item.leftover_with("lock_file_not_read", true, cause.to_owned())
         }
         Role::LockFile(_) if item.evidence.remedy.is_empty() => {

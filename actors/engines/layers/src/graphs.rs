@@ -166,6 +166,16 @@ impl Squash<'_> {
             });
         }
 
+        // A Go module without requirements has no list, and no separate manifest.
+        let is_bare = |path: &&str| split(path).1 == "go.mod" && !lists.0.contains_key(*path);
+        let read = self.stack.visible().iter().filter(|it| self.stack.facts(it.place).is_some());
+        projects.extend(read.map(|visible| &*visible.path).filter(is_bare).map(|path| Project {
+            path: absolute(path),
+            directory: absolute(directory_of(path)),
+            manifests: Vec::new(),
+            nodes: Vec::new(),
+        }));
+
         projects.sort_by(|a, b| a.path.cmp(&b.path));
         projects
     }

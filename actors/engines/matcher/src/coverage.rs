@@ -139,7 +139,10 @@ pub(crate) fn pending_supplements(
     if context.distro.is_some_and(|distro| distro.is_alpine) && !context.uses_nvd_for_os {
         let effect = "known exploited vulnerabilities that Alpine has not fixed are not reported";
         if source.is_pending("kev") {
-            gaps.push(gap("kev", effect));
+            gaps.push(gap(
+                "kev",
+                &format!("{effect}; if a mirror omits KEV, add it there or disable the feed"),
+            ));
         } else if source.are_exploited_records_pending() {
             gaps.push(gap("nvd", &format!("{effect}; {NVD_REMEDY}")));
         }

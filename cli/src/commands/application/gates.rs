@@ -2,7 +2,9 @@
 
 use super::Names;
 use crate::commands::feed::generation::warn_if_stale;
+use crate::commands::image::tag;
 use crate::commands::scan::render::action_cell;
+use crate::commands::scan::reports::GateReport;
 use crate::commands::scan::severity;
 use crate::exit::{Exit, Failure};
 use crate::gate::{self, AllowedGaps};
@@ -12,13 +14,13 @@ use crate::output::table::{Cell, Tone};
 use crate::{Session, text};
 use clap::Args;
 use kedge_api::kedge::applications::{
-    GetVersionFindings, GetVersionVerdict, MemberVerdict, VersionFinding, VersionFindings,
-    VersionMember, VersionVerdictQuery,
+    GetVersionComposition, GetVersionFindings, GetVersionVerdict, MemberVerdict, VersionFinding,
+    VersionFindings, VersionMember, VersionVerdictQuery,
 };
 use kedge_artifact::advisory::SeverityRank;
 use kedge_artifact::not_checked::{NOTHING_TO_CHECK, NotChecked, not_checked};
 use kedge_artifact::problem::Problem;
-use kedge_assess::{Evidence, GateResult, Rating, Threshold};
+use kedge_assess::{Evidence, Gate, GateResult, Rating, Threshold};
 use kedge_client::Client;
 use kedge_policy::Action;
 
@@ -70,11 +72,23 @@ pub(super) async fn vuln(
     client: &Client,
     args: &VulnArgs,
 ) -> Result<Exit, Failure> {
+    let threshold = Threshold { severity: args.fail_on, known_exploited: args.fail_on_kev };
+    let gate = args.accepted.threshold_gate(threshold);
+    let tag_gaps = update_tags(session, client, &args.names, &gate).await?;
+
     let stage = session.ui.stage("Fetching vulnerabilities");
     let Names { application, version } = args.names.clone();
     let mut found = client.call(GetVersionFindings { application, version }).await?;
     drop(stage);
     found.findings.retain(|row| args.severity.is_none_or(|least| rating(row).severity() >= least));
+
+    // The findings are merged, so all members count as one asset.
+    let findings = found.findings.iter().map(rating).collect();
+    let finding_gaps = [gaps(&found), tag_gaps].concat();
+    let merged = Evidence { findings, finding_gaps, ..Evidence::default() };
+    let assets = Vec::from_iter((!found.composition.members.is_empty()).then_some(merged));
+    let report = GateReport::new(gate.decide(&assets), "finding", Vec::new());
+
     let columns = [
         column("VULNERABILITY", |row: &VersionFinding| row.vulnerability.as_str().into())
             .for_people(|row| row.cve.as_ref().unwrap_or(&row.vulnerability).as_str().into()),
@@ -89,7 +103,8 @@ pub(super) async fn vuln(
         column("IN", |row| text::count(row.members.len(), "artifact").into()),
         wide("TYPE", |row| row.package_type.as_str().into()),
     ];
-    args.output.list_in(session.out, "VersionFindings", &found, &found.findings, &columns)?;
+    let output = args.output.with_gate(gate.is_set().then_some(&report));
+    output.list_in(session.out, "VersionFindings", &found, &found.findings, &columns)?;
     warn_about_gaps(session, &found);
     warn_if_stale(session, found.stale_feed.as_ref());
     if found.hidden_count > 0 {
@@ -97,13 +112,29 @@ pub(super) async fn vuln(
         session.ui.note(&format!("not listed: {findings} accepted, not affected or suppressed"));
     }
 
-    // The findings are merged, so all members count as one asset.
-    let findings = found.findings.iter().map(rating).collect();
-    let merged = Evidence { findings, finding_gaps: gaps(&found), ..Evidence::default() };
-    let assets = Vec::from_iter((!found.composition.members.is_empty()).then_some(merged));
+    gate::enforce(session, &gate, &assets)
+}
 
-    let threshold = Threshold { severity: args.fail_on, known_exploited: args.fail_on_kev };
-    gate::enforce(session, &args.accepted.threshold_gate(threshold), &assets)
+/// Moves the members that follow a tag to its image in the registry, if there is a gate. Returns their gaps.
+async fn update_tags(
+    session: &Session,
+    client: &Client,
+    names: &Names,
+    gate: &Gate,
+) -> Result<Vec<NotChecked>, Failure> {
+    if !gate.is_set() {
+        return Ok(Vec::new());
+    }
+
+    let Names { application, version } = names.clone();
+    let members = client.call(GetVersionComposition { application, version }).await?.members;
+    let tags = members.iter().filter(|member| member.kind == "tag" && member.state == "analyzed");
+
+    let gaps = tag::update_tags(session, client, tags.map(|member| member.name.as_str())).await?;
+    for gap in &gaps {
+        session.ui.warn(&format!("NOT CHECKED: {gap}"));
+    }
+    Ok(gaps)
 }
 
 pub(super) fn warn_about_gaps(session: &Session, found: &VersionFindings) {
@@ -136,11 +167,22 @@ pub(super) async fn check(
     client: &Client,
     args: &CheckArgs,
 ) -> Result<Exit, Failure> {
+    let gate = args.accepted.policy_gate(args.gate)?;
+    let tag_gaps = update_tags(session, client, &args.names, &gate).await?;
+
     let Names { application, version } = args.names.clone();
     let query = VersionVerdictQuery { policy_id: args.policy.clone() };
     let stage = session.ui.stage("Evaluating");
     let evaluation = client.call(GetVersionVerdict { application, version, query }).await?;
     drop(stage);
+
+    let evidence = |verdict: &MemberVerdict| Evidence {
+        action: verdict.action.as_deref().and_then(Action::parse),
+        verdict_gaps: [from_api(verdict.not_checked.clone()), tag_gaps.clone()].concat(),
+        ..Evidence::default()
+    };
+    let assets: Vec<Evidence> = evaluation.verdicts.iter().map(evidence).collect();
+    let report = GateReport::new(gate.decide(&assets), "finding", Vec::new());
 
     let members = evaluation.composition.members.iter().zip(&evaluation.verdicts);
     let rows = members.map(|(member, it)| {
@@ -154,7 +196,8 @@ pub(super) async fn check(
             VerdictRow(..) => row.action(),
         }),
     ];
-    args.output.list_in(session.out, "VersionVerdict", &evaluation, &rows, &columns)?;
+    let output = args.output.with_gate(gate.is_set().then_some(&report));
+    output.list_in(session.out, "VersionVerdict", &evaluation, &rows, &columns)?;
     for (row, verdict) in evaluation.composition.members.iter().zip(&evaluation.verdicts) {
         if let Some(name) = verdict.name.as_ref().filter(|name| **name != row.name) {
             session.ui.note(&format!("{} has its worst verdict as {name}", row.name));
@@ -170,19 +213,14 @@ pub(super) async fn check(
         .as_deref()
         .or(evaluation.action.as_deref())
         .unwrap_or("nothing to evaluate");
-    let word = if evaluation.passed { "pass" } else { "fail" };
+    let has_passed =
+        if gate.is_set() { report.result == GateResult::Passed } else { evaluation.passed };
+    let word = if has_passed { "pass" } else { "fail" };
     let (application, version) =
         (&evaluation.composition.application, &evaluation.composition.version);
     session.ui.note(&format!("{application} {version}: {word} ({action})"));
 
-    let evidence = |verdict: &MemberVerdict| Evidence {
-        action: verdict.action.as_deref().and_then(Action::parse),
-        verdict_gaps: from_api(verdict.not_checked.clone()),
-        ..Evidence::default()
-    };
-    let assets: Vec<Evidence> = evaluation.verdicts.iter().map(evidence).collect();
-
-    Ok(match args.accepted.policy_gate(args.gate)?.decide(&assets) {
+    Ok(match report.result {
         GateResult::Passed => Exit::Ok,
         GateResult::Failed { .. } | GateResult::Incomplete { .. } => Exit::GateFailed,
     })

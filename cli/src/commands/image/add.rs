@@ -34,6 +34,9 @@ pub(crate) struct AddArgs {
     /// docker, podman, an archive, an OCI layout, an SBOM or - (see 'kedgectl help targets')
     #[arg(long, value_name = "TARGET")]
     from: Option<String>,
+    /// Select catalogers, as for 'kedgectl scan' (requires --from)
+    #[arg(long, value_name = "[+-]NAME,…", allow_hyphen_values = true, requires = "from")]
+    pub(super) catalogers: Option<kedge_catalogers::Choice>,
     /// VEX document to upload with the image (requires --from)
     #[arg(long, value_name = "FILE", requires = "from")]
     pub(super) vex: Option<PathBuf>,

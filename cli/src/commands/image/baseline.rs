@@ -28,7 +28,9 @@ fn stops(result: &PolicyEvaluationResult) -> impl Iterator<Item = &PolicyEvaluat
 /// The trigger ID of such a result is `VULNERABILITY+PACKAGE`, without a version or path.
 fn key(finding: &PolicyEvaluationFinding) -> Option<(&str, &str)> {
     let is_comparable = finding.gate.eq_ignore_ascii_case("vulnerabilities")
-        && finding.trigger.eq_ignore_ascii_case("package")
+        && ["package", "kev_list"]
+            .iter()
+            .any(|trigger| finding.trigger.eq_ignore_ascii_case(trigger))
         && !is_malware_id(&finding.trigger_id);
     is_comparable.then_some((&finding.rule_id, &finding.trigger_id))
 }

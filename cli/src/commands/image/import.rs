@@ -68,8 +68,9 @@ pub(super) async fn send(
             parts.put("sbom", Some(input::document(&path)?));
         }
         content @ ResolvedTarget::Content(_) => {
+            let flags = TargetFlags { catalogers: args.catalogers, ..flags(&args.platform)? };
             let Content { sbom, analysis, notes, .. } =
-                target::open(session.ui, content, &flags(&args.platform)?).await?;
+                target::open(session.ui, content, &flags).await?;
             let analysis =
                 analysis.filter(|analysis| analysis.config.is_some()).ok_or_else(|| {
                     Failure::usage(format!("{from} is not an image"))

@@ -22,7 +22,7 @@ mod short_name;
 mod signatures;
 mod stig;
 mod summary;
-mod tag;
+pub(crate) mod tag;
 pub(super) mod verdict;
 pub(super) mod vulnerabilities;
 

@@ -91,7 +91,7 @@ impl VulnOutput {
         session: &Session,
         listing: &Listing,
         rows: &[ImagePackageVulnerability],
-        gate: &GateReport,
+        gate: Option<&GateReport>,
     ) -> Result<(), Failure> {
         let Listing { artifact, name, gaps, envelope, rows: placeholder, .. } = listing;
         let is_image = matches!(artifact, Artifact::Image(_));
@@ -110,7 +110,7 @@ impl VulnOutput {
             findings: rows.iter().map(entry).collect(),
             gaps,
             steps: &[],
-            gate: Some(gate),
+            gate,
         };
         for spec in specs {
             match spec.format {
@@ -121,7 +121,8 @@ impl VulnOutput {
                     response["vulnerabilities"] = json!([placeholder, rows].concat());
                     let list = list
                         .with_response(&response)?
-                        .with_anchorectl_json(&response["vulnerabilities"])?;
+                        .with_anchorectl_json(&response["vulnerabilities"])?
+                        .with_gate(gate);
 
                     let mut columns = columns(format);
                     if !is_image {

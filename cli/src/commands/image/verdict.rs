@@ -188,7 +188,8 @@ async fn check_subject(
 
     let (status, comparison) = match baseline {
         Some(name) => {
-            let (earlier, before) = check_baseline(session, client, name, query).await?;
+            let (earlier, before) =
+                check_baseline(session, client, name, &subject.platform, query).await?;
             let comparison = compare(client, &subject.image, result, &earlier, &before).await?;
             (comparison.status, comparison_lines(&comparison))
         }
@@ -242,9 +243,19 @@ async fn check_baseline(
     session: &Session,
     client: &Client,
     name: &str,
+    platform: &str,
     query: CheckQuery,
 ) -> Result<(AnchoreImage, PolicyEvaluationResult), Failure> {
-    let (image, _) = find_named(session, client, name).await?;
+    let (mut image, _) = find_named(session, client, name).await?;
+
+    // Each platform is compared with the baseline's image for that platform, if the account has one.
+    if !platform.is_empty() {
+        let index = image.parent_digest.to_string();
+        let siblings = GatedImages::resolve(session, client, &index, image.clone()).await?.images;
+        image =
+            siblings.into_iter().find(|it| it.platform == platform).map_or(image, |it| it.image);
+    }
+
     let query = CheckQuery { interactive: Some(true), ..query };
     let result = latest(&check(client, &image, query).await?)?.clone();
     Ok((image, result))

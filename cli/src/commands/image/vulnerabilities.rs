@@ -182,7 +182,7 @@ impl VulnFlags {
             Evidence { findings, finding_gaps: listing.gaps.clone(), ..Evidence::default() };
         let report = GateReport::new(self.gate().decide(&[asset]), "finding", Vec::new());
 
-        self.output.write(session, &listing, &rows, &report)?;
+        self.output.write(session, &listing, &rows, self.gate().is_set().then_some(&report))?;
         for (spec, is_xml) in self.output.cyclonedx() {
             session.out.write(spec, &cyclonedx(client, &listing, self, is_xml).await?)?;
         }
@@ -230,8 +230,10 @@ pub(crate) async fn run(session: &Session, args: VulnArgs) -> Result<Exit, Failu
 
     // The digest of each image, and the gaps of their tag.
     let (name, digests, mut tag_gaps) = match image.parse::<Digest>() {
-        Ok(digest) => (image, vec![digest], Vec::new()),
-        Err(_) => {
+        Ok(digest) if !flags.gate().is_set() || flags.available_types => {
+            (image, vec![digest], Vec::new())
+        }
+        Ok(_) | Err(_) => {
             let (stored, name) = find_named(session, &client, &image).await?;
             let GatedImages { images, gaps } = if flags.gate().is_set() {
                 GatedImages::resolve(session, &client, &name, stored).await?

@@ -333,7 +333,14 @@ impl Outcome<'_> {
 
     /// Returns why the gate did not pass, or nothing.
     fn gate_markdown(&self) -> String {
-        let mut lines = self.gate.into_iter().flat_map(|gate| gate.lines());
+        self.gate.map(|gate| GateDocument::from(gate).markdown()).unwrap_or_default()
+    }
+}
+
+impl GateDocument {
+    /// Returns an empty text if the gate has passed.
+    pub(crate) fn markdown(&self) -> String {
+        let mut lines = self.reasons.iter();
         let Some(explanation) = lines.next() else { return String::new() };
 
         let escaped = |line: &String| escape_markdown(&plain(line));

@@ -30,14 +30,17 @@ operations! {
 pub struct TagImagesQuery {
     /// A tag of the image: `registry/repository:tag`.
     pub tag: String,
+    /// The digest of an image index in the tag's repository, to list instead of the tag.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub index: Option<String>,
 }
 
 /// The images that admission would check for a tag.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(ToSchema))]
 pub struct TagImageList {
-    /// One image for each platform. The requested image is alone if it was imported, or if the registry
-    /// cannot resolve the tag.
+    /// One image for each platform. The requested image is alone if it was imported and is not in an added
+    /// registry, or if the registry cannot resolve the tag.
     pub images: Vec<TagImage>,
     /// Has a gap if the registry did not respond.
     pub not_checked: Vec<NotChecked>,

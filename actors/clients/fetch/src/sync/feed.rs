@@ -390,8 +390,8 @@ impl FeedSync {
         let is_absent =
             self.options.scopes.is_some() || self.options.is_mirrored(source) && !has_data;
 
-        // Any other absent feed shows as a scope without data, but NVD rates the findings of all scopes.
-        if !has_data && (!is_absent || source.format == Format::Nvd) {
+        // Any other absent feed shows as a scope without data, but these two concern other scopes.
+        if !has_data && (!is_absent || matches!(source.format, Format::Nvd | Format::Kev)) {
             let driver = source.name.to_owned();
             state.missing.insert(MissingInput { driver, document: String::new() });
         }

@@ -94,9 +94,10 @@ impl Files<'_> {
     fn catalog(
         &self,
         index: usize,
-        usage: &Usage,
+        usages: &[Usage],
         pins: &[HashMap<String, Package>],
     ) -> CatalogResult {
+        let usage = &usages[index];
         let mut listing = Listing::of(self.files[index].path);
         let development = !usage.is_needed_to_run;
         for line in &self.lines[index] {
@@ -124,18 +125,23 @@ impl Files<'_> {
         }
 
         let mut found = CatalogResult { fingerprint: inputs.sorted().finish(), ..listing.finish() };
-        let listed = self.names_beside(index);
+        let listed = self.names_beside(index, usages);
         found.problems.extend(handwritten::gap(self.files[index].path, &found.packages, &listed));
         found
     }
 
-    /// Returns the distributions that the files in the directory of file `index` list.
-    fn names_beside(&self, index: usize) -> HashSet<String> {
+    /// Returns the distributions that the files in the directory of file `index` install at run time.
+    fn names_beside(&self, index: usize, usages: &[Usage]) -> HashSet<String> {
         let directory = |path: &str| path[..path.len() - file_name(path).len()].to_owned();
         let own = directory(self.files[index].path);
 
-        let neighbors = self.files.iter().zip(&self.lines).filter(|it| directory(it.0.path) == own);
-        neighbors.flat_map(|it| it.1).filter_map(|line| requirement_name(line)).collect()
+        let neighbors = (0..self.files.len()).filter(|other| {
+            usages[*other].is_needed_to_run && directory(self.files[*other].path) == own
+        });
+        neighbors
+            .flat_map(|other| &self.lines[other])
+            .filter_map(|line| requirement_name(line))
+            .collect()
     }
 }
 
@@ -155,7 +161,7 @@ pub(crate) fn catalog_all(files: &[CatalogerInput<'_>]) -> Vec<CatalogResult> {
         }
     }
     let found = usages.iter().enumerate().map(|(index, usage)| match usage.is_installed {
-        true => all.catalog(index, usage, &pins),
+        true => all.catalog(index, &usages, &pins),
         false => CatalogResult::default(),
     });
     found.collect()

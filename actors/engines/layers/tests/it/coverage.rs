@@ -610,6 +610,16 @@ fn requirements_without_indirect_dependencies_are_a_gap() {
 
     assert_eq!(gaps(&project(&[("requirements.txt", "Jinja2==3.1.2\nMarkupSafe==2.1.3")])), NONE);
 
+    // The pins of these files are not checked.
+    let constrained = ("requirements.txt", "Jinja2==3.1.2\n-c constraints.txt");
+    for other in ["constraints.txt", "requirements-dev.txt"] {
+        assert_eq!(
+            gaps(&project(&[constrained, (other, "MarkupSafe==2.1.3")])).len(),
+            1,
+            "{other}"
+        );
+    }
+
     // The dependency is newer than this release.
     assert_eq!(gaps(&project(&[("requirements.txt", "Django==1.11")])), NONE);
     assert_eq!(gaps(&project(&[("requirements.txt", "Django==4.2")])).len(), 1);

@@ -9,8 +9,10 @@ use kedge_api::kedge::findings::convert;
 use kedge_api::kedge::images::{ListTagImages, TagImage, TagImageList, TagImagesQuery};
 use kedge_artifact::not_checked::not_checked;
 use kedge_artifact::problem::Problem;
+use kedge_artifact::reference::Reference;
+use kedge_model::image::Image;
 use kedge_model::permission::Permission;
-use kedge_state::image;
+use kedge_state::{image, registry};
 use tokio::time::timeout;
 
 pub(super) async fn list_tag_images(
@@ -18,7 +20,7 @@ pub(super) async fn list_tag_images(
     caller: &Identity,
     ListTagImages { image_digest, query }: ListTagImages,
 ) -> Result<TagImageList, AppError> {
-    let TagImagesQuery { tag } = query;
+    let TagImagesQuery { tag, index } = query;
     let stored = super::analyzed_image(cx, caller, &image_digest, Permission::GetImage).await?;
 
     // A reader must not make the node contact a registry of the reader's choice.
@@ -35,11 +37,16 @@ pub(super) async fn list_tag_images(
         }],
         not_checked: convert::not_checked(&not_checked(&gap)),
     };
-    if stored.result.as_ref().is_some_and(|result| result.is_imported()) {
+
+    let mut reference = parse_tag(&tag)?;
+    reference.digest = index.as_deref().map(super::parse_image_digest).transpose()?;
+
+    // A pipeline may import a build before it pushes it. The tag then still has the previous build.
+    let is_imported = stored.result.as_ref().is_some_and(|result| result.is_imported());
+    if is_imported && !is_pushed(cx, &stored, &reference).await? {
         return Ok(only_stored(None));
     }
 
-    let reference = parse_tag(&tag)?;
     let lookup = cx.system().registries().resolve_for_linux(&caller.account, &reference);
     let selection = match timeout(INDEX_LOOKUP_TIMEOUT, lookup).await {
         Ok(Ok(selection)) => selection,
@@ -58,6 +65,21 @@ pub(super) async fn list_tag_images(
         });
     }
     Ok(TagImageList { images, not_checked: Vec::new() })
+}
+
+/// Returns true if a registry that the account has added serves the image. Others are not contacted.
+async fn is_pushed(cx: &Context, image: &Image, tag: &Reference) -> Result<bool, AppError> {
+    let account = &image.account;
+    let added = cx
+        .handle()
+        .read(|view| registry::fitting(view, account, &tag.registry, &tag.repository))?;
+    if added.is_none() {
+        return Ok(false);
+    }
+
+    let pinned = Reference { digest: Some(image.digest), ..tag.clone() };
+    let lookup = cx.system().registries().resolve_for_linux(account, &pinned);
+    Ok(matches!(timeout(INDEX_LOOKUP_TIMEOUT, lookup).await, Ok(Ok(_))))
 }
 
 fn unresolved(tag: &str, cause: &str) -> Problem {
