@@ -4,6 +4,9 @@ use crate::node::{DIGEST, VULNERABILITIES, home, image};
 use crate::stub::Stub;
 use serde_json::{Value, json};
 
+const CHECK: &str =
+    "GET /v2/images/sha256:1111111111111111111111111111111111111111111111111111111111111111/check";
+
 fn row(id: &str, severity: &str, risk: f64, state: &str) -> Value {
     json!({
         "vuln": id, "fix": if state == "fixed" { "2.0" } else { "None" }, "severity": severity,
@@ -30,6 +33,7 @@ fn node(tags: &[&str], response: &Value) -> Stub {
         ("GET /v2/images?full_tag=q.io%2Fapp%3A1", 200, json!({"items": [images[0]]}).to_string()),
         ("GET /v2/images?", 200, json!({"items": []}).to_string()),
         (VULNERABILITIES, 200, response.to_string()),
+        (CHECK, 200, response.to_string()),
         ("GET /v2/images/", 200, image("analyzed").to_string()),
         ("GET /kedge/v1/images?", 200, page.to_string()),
     ])
@@ -132,7 +136,8 @@ fn an_ignore_file_matches_aliases_and_source_packages() {
         "findings": [finding("CVE-2030-1", "DSA-1-1"), finding("CVE-2030-2", "DSA-2-1")],
         "suppressed": [], "coverage": [], "problems": [], "not_checked": []});
     let stub = Stub::new(vec![
-        ("GET /v2/images/", 200, vulnerabilities().to_string()),
+        (VULNERABILITIES, 200, vulnerabilities().to_string()),
+        ("GET /v2/images/", 200, image("analyzed").to_string()),
         ("GET /kedge/v1/images/", 200, findings.to_string()),
     ]);
     let home = home(&stub);
