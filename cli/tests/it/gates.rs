@@ -306,6 +306,11 @@ async fn the_tag_of_an_imported_image_is_resolved_once_the_image_is_pushed() {
     site.expect(&format!("image add {tag} --from registry:{build}"), 0);
     site.expect(&format!("image check {tag} --gate"), 0);
 
+    site.registry.deny(true);
+    let unresolved = site.expect(&format!("image check {tag} --gate"), 1);
+    assert!(unresolved.stderr.contains("tag_not_resolved"), "{unresolved:?}");
+    site.registry.deny(false);
+
     site.registry.push("web", "1", &clean);
     site.registry.push("web", "1", &vulnerable);
     site.expect(&format!("image check {tag} --gate"), 2);

@@ -43,7 +43,7 @@ pub(super) async fn list_tag_images(
 
     // A pipeline may import a build before it pushes it. The tag then still has the previous build.
     let is_imported = stored.result.as_ref().is_some_and(|result| result.is_imported());
-    if is_imported && !is_pushed(cx, &stored, &reference).await? {
+    if is_imported && !may_be_pushed(cx, &stored, &reference).await? {
         return Ok(only_stored(None));
     }
 
@@ -67,8 +67,9 @@ pub(super) async fn list_tag_images(
     Ok(TagImageList { images, not_checked: Vec::new() })
 }
 
-/// Returns true if a registry that the account has added serves the image. Others are not contacted.
-async fn is_pushed(cx: &Context, image: &Image, tag: &Reference) -> Result<bool, AppError> {
+/// Returns false if the account has not added the image's registry, which is then not contacted, or if that
+/// registry lacks the image.
+async fn may_be_pushed(cx: &Context, image: &Image, tag: &Reference) -> Result<bool, AppError> {
     let account = &image.account;
     let added = cx
         .handle()
@@ -79,7 +80,8 @@ async fn is_pushed(cx: &Context, image: &Image, tag: &Reference) -> Result<bool,
 
     let pinned = Reference { digest: Some(image.digest), ..tag.clone() };
     let lookup = cx.system().registries().resolve_for_linux(account, &pinned);
-    Ok(matches!(timeout(INDEX_LOOKUP_TIMEOUT, lookup).await, Ok(Ok(_))))
+    let result = timeout(INDEX_LOOKUP_TIMEOUT, lookup).await;
+    Ok(!matches!(result, Ok(Err(fault)) if fault.code == "image_not_found"))
 }
 
 fn unresolved(tag: &str, cause: &str) -> Problem {
