@@ -6,7 +6,7 @@ use crate::text;
 use clap::Args;
 use kedge_artifact::advisory::SeverityRank;
 use kedge_artifact::not_checked::NotChecked;
-use kedge_assess::{ALL_GAPS, Evidence, Gate, GateReason, GateResult, Threshold};
+use kedge_assess::{ALL_GAPS, Gate, GateReason, GateResult, Threshold};
 
 /// Gaps that a CI gate accepts
 #[derive(Debug, Args)]
@@ -45,17 +45,12 @@ pub(crate) fn exit(result: &GateResult) -> Result<Exit, Failure> {
     }
 }
 
-/// Decides a gate, and prints the reasons if it fails.
-pub(crate) fn enforce(
-    session: &Session,
-    gate: &Gate,
-    assets: &[Evidence],
-) -> Result<Exit, Failure> {
-    let result = gate.decide(assets);
-    if let GateResult::Failed { reasons, .. } = &result {
+/// Like [`exit`], but first prints why a gate has failed.
+pub(crate) fn enforce(session: &Session, result: &GateResult) -> Result<Exit, Failure> {
+    if let GateResult::Failed { reasons, .. } = result {
         session.ui.note(&failure_line(reasons, "finding"));
     }
-    exit(&result)
+    exit(result)
 }
 
 pub(crate) fn incomplete(gaps: &[NotChecked], describe: fn(&NotChecked) -> String) -> Failure {

@@ -112,7 +112,7 @@ pub(super) async fn vuln(
         session.ui.note(&format!("not listed: {findings} accepted, not affected or suppressed"));
     }
 
-    gate::enforce(session, &gate, &assets)
+    gate::enforce(session, &report.result)
 }
 
 /// Moves the members that follow a tag to its image in the registry, if there is a gate. Returns their gaps.

@@ -28,7 +28,7 @@ use kedge_artifact::digest::Digest;
 use kedge_artifact::enrichment::KEV_MISSING;
 use kedge_artifact::finding::is_malware_id;
 use kedge_artifact::not_checked::NotChecked;
-use kedge_assess::{Evidence, Gate, GateResult, Threshold};
+use kedge_assess::{Evidence, Gate, Threshold};
 use kedge_client::Client;
 use serde_json::{Value, json};
 use std::collections::HashSet;
@@ -206,10 +206,7 @@ impl VulnFlags {
             session.ui.note(&format!("no vulnerabilities found{scope}"));
         }
 
-        if let GateResult::Failed { reasons, .. } = &report.result {
-            session.ui.note(&gate::failure_line(reasons, "finding"));
-        }
-        gate::exit(&report.result)
+        gate::enforce(session, &report.result)
     }
 
     fn selects(&self, row: &ImagePackageVulnerability) -> bool {
