@@ -1,4 +1,4 @@
-"""Simulates the lookups by ID and by date of NVD's API for first_scan.py, using a mirror's yearly files."""
+"""Simulates the lookups by ID, by date and by `hasKev` of NVD's API for first_scan.py, using a mirror's yearly files."""
 
 import gzip
 import json
@@ -11,7 +11,9 @@ from contextlib import closing
 from pathlib import Path
 
 FILES = "nvd.nist.gov/feeds/json/cve/2.0"
+KEV = "www.cisa.gov/sites/default/files/feeds/known_exploited_vulnerabilities.json"
 IDS_MAX = 100
+PAGE_RECORDS_MAX = 2000
 REQUESTS_MAX = 5
 WINDOW_SECONDS = 30
 # The file of recent changes covers eight days, and a daily copy is half a day old on average.
@@ -35,6 +37,7 @@ class NvdApi:
 
     def __init__(self, mirror: Path) -> None:
         self.files = mirror / FILES
+        self.kev = mirror / KEV
         self.index = mirror.with_name(f"{mirror.name}.nvd.sqlite")
         self.lock = threading.Lock()
         self.request_times: list[float] = []
@@ -78,18 +81,24 @@ class NvdApi:
         if len(ids) > IDS_MAX or not all(CVE_ID.fullmatch(it) for it in ids):
             return None
 
+        return self.encode_page(self.read(ids))
+
+    def list_exploited(self, start_index: int, count: int) -> bytes:
+        ids = [entry["cveID"] for entry in json.loads(self.kev.read_bytes())["vulnerabilities"]]
+        records = self.read(ids)
+        return self.encode_page(records[start_index : start_index + count], start_index, len(records))
+
+    def read(self, ids: list[str]) -> list[object]:
         with closing(sqlite3.connect(self.index)) as index:
             query = f"SELECT body FROM records WHERE id IN ({','.join('?' * len(ids))})"
-            records = [json.loads(body) for (body,) in index.execute(query, ids)]
-
-        return self.encode_page(records)
+            return [json.loads(body) for (body,) in index.execute(query, ids)]
 
     @staticmethod
-    def encode_page(records: list[object]) -> bytes:
+    def encode_page(records: list[object], start_index: int = 0, total: int | None = None) -> bytes:
         page = {
             "resultsPerPage": len(records),
-            "startIndex": 0,
-            "totalResults": len(records),
+            "startIndex": start_index,
+            "totalResults": len(records) if total is None else total,
             "format": "NVD_CVE",
             "version": "2.0",
             "timestamp": time.strftime("%Y-%m-%dT%H:%M:%S.000", time.gmtime()),

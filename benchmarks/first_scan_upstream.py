@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import BinaryIO
 from urllib.parse import parse_qs, unquote, urlsplit
 
-from first_scan_nvd import NvdApi
+from first_scan_nvd import PAGE_RECORDS_MAX, NvdApi
 
 BYTES_PER_SECOND = 12_500_000
 NVD_BYTES_PER_SECOND = 100_000
@@ -126,7 +126,7 @@ class Handler(BaseHTTPRequestHandler):
         self.connected_hosts.add(self.host)
 
         if name.rstrip("/") == NVD_API:
-            self.serve_nvd(parse_qs(url.query))
+            self.serve_nvd(parse_qs(url.query, keep_blank_values=True))
         elif self.host == "v2" and self.server.images:
             self.serve_registry(name, self.server.images)
         elif self.host == "github.com" and LATEST_RELEASE in name:
@@ -170,7 +170,15 @@ class Handler(BaseHTTPRequestHandler):
             return self.respond(429, {"Retry-After": "0"}, b"error code: 1015\n")
 
         nvd = self.server.nvd
-        page = nvd.list_latest() if "lastModStartDate" in query else nvd.look_up(query.get("cveIds", [""])[0].split(","))
+        page: bytes | None
+        if "hasKev" in query:
+            count = query.get("resultsPerPage", [str(PAGE_RECORDS_MAX)])[0]
+            page = nvd.list_exploited(int(query.get("startIndex", ["0"])[0]), int(count))
+        elif "lastModStartDate" in query:
+            page = nvd.list_latest()
+        else:
+            page = nvd.look_up(query.get("cveIds", [""])[0].split(","))
+
         if page is None:
             self.respond(404, {})
         elif self.accepts_gzip and self.server.nvd_gzip:
