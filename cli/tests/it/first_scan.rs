@@ -13,14 +13,15 @@ const CRITICAL: &str = "CVSS:3.1/AV:N/AC:L/PR:N/UI:N/S:U/C:H/I:H/A:H";
 const ALPINE: &str = "pkg:apk/alpine/widget@1.0-r0?distro=alpine-3.22.0";
 const UBUNTU: &str = "pkg:deb/ubuntu/widget@1.0-1?distro=ubuntu-24.04";
 
-/// Scans one package against a mirror that has only `documents`.
+/// Scans one package against a mirror that has only `documents` and end-of-life dates.
 struct Scanner {
     home: Home,
     mirror: Stub,
 }
 
 impl Scanner {
-    fn new(documents: Vec<StubResponse>) -> Self {
+    fn new(mut documents: Vec<StubResponse>) -> Self {
+        documents.push(("GET /endoflife.date/", 200, kedge_testkit::feeds::END_OF_LIFE.to_owned()));
         let mirror = Stub::new(documents);
         let mut home = Home::new();
         home.set("KEDGE_FEEDS_MIRROR", &mirror.url);
@@ -259,6 +260,18 @@ fn a_mirror_that_ignores_the_query_for_known_exploited_records_is_read_by_year()
 }
 
 #[test]
+fn an_update_for_alpine_fetches_only_the_known_exploited_records_of_nvd() {
+    let page = document(EXPLOITED_QUERY, &curl_page("CVE-2029-0001", 0, 1));
+    let scanner = Scanner::new([alpine_with_kev(), vec![page], nvd()].concat());
+
+    scanner.home.ok(&["db", "update", "--scope", "alpine:3.22"]);
+
+    assert_eq!(scanner.scan(CURL, &["--fail-on-kev"]).code, 2);
+    assert_eq!(scanner.scan(&CURL.replace("8.5", "9.5"), &["--fail-on-kev"]).code, 0);
+    assert_eq!(scanner.requests("nvd.nist.gov"), [format!("{EXPLOITED_QUERY}0")]);
+}
+
+#[test]
 fn an_alpine_gate_without_nvd_is_incomplete_until_the_feed_is_disabled() {
     let scanner = Scanner::new(alpine_with_kev());
     let incomplete = scanner.scan(CURL, &["--fail-on-kev"]);
@@ -281,7 +294,7 @@ fn an_alpine_gate_without_kev_is_incomplete() {
     let run = Scanner::new(documents).scan(CURL, &["--fail-on", "high"]);
 
     assert_eq!(run.code, 1, "{run:?}");
-    assert!(run.stderr.contains("if a mirror omits KEV"), "{run:?}");
+    assert!(run.stderr.contains("the kev feed has not been downloaded"), "{run:?}");
 }
 
 #[test]
@@ -368,7 +381,7 @@ fn a_gate_asks_again_for_documents_that_an_earlier_scan_did_not_find() {
 fn a_mirror_without_nvd_has_a_gap() {
     let scanner = Scanner::new([secdb(), kev()].concat());
     let run = scanner.scan(ALPINE, &["--fail-on", "high"]);
-    assert!(run.code == 1 && run.stderr.contains("if a mirror omits NVD"), "{run:?}");
+    assert!(run.code == 1 && run.stderr.contains("if a mirror omits the feed"), "{run:?}");
 
     let accepted = scanner
         .scan(ALPINE, &["--fail-on", "high", "--allow-incomplete=ratings_missing,feed_missing"]);

@@ -1,6 +1,7 @@
 //! Images and feeds made for these tests.
 
 use kedge_artifact::digest::Digest;
+use kedge_testkit::feeds::{END_OF_LIFE, END_OF_LIFE_PATH};
 use serde_json::{Value, json};
 use std::fs;
 use std::path::Path;
@@ -126,7 +127,7 @@ pub(crate) fn directory(root: &Path) {
     put(root, "app/node_modules/left/package.json", r#"{"name":"left","version":"1.0.0"}"#);
 }
 
-/// A mirror of two feeds and KEV: one fixed and one open openssl issue, one Django issue.
+/// A mirror of two feeds, KEV and end-of-life dates: one fixed and one open openssl issue, one Django issue.
 pub(crate) fn mirror(root: &Path) {
     let release = |status: &str, fixed: &str, urgency: &str| {
         let mut entry = json!({"status": status, "urgency": urgency,
@@ -154,6 +155,7 @@ pub(crate) fn mirror(root: &Path) {
     });
     let path = "www.cisa.gov/sites/default/files/feeds/known_exploited_vulnerabilities.json";
     put(root, path, kev.to_string());
+    put(root, END_OF_LIFE_PATH, END_OF_LIFE);
 }
 
 /// Adds a PyPI advisory to a mirror.

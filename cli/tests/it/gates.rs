@@ -387,6 +387,8 @@ async fn nothing_to_check_never_passes() {
 
     put(&site.home.path("module"), "go.mod", "module example.org/tool\ngo 1.25\n");
     site.expect("scan dir:module --fail-on high", 0);
+    site.expect("source add example.org/tool@1 --from module", 0);
+    site.expect("source vuln example.org/tool@1 --fail-on high", 0);
 
     let image = ImageBuilder::new().layer(&[("app/README", b"no packages".as_slice())]).build();
     let tag = site.add("empty", &image).await;

@@ -27,6 +27,7 @@ mod matching;
 mod node;
 mod not_checked;
 mod on_demand;
+mod partial_mirror;
 mod pins;
 mod policy_preview;
 mod prefer_docker;

@@ -83,13 +83,13 @@ fn a_failed_supplement_is_a_gap_until_the_next_scan_fetches_it() {
     let future = json!({"type": "library", "name": "a", "version": "1", "purl": "pkg:deb/debian/a@1?distro=debian-99"});
     let sbom = json!({"bomFormat": "CycloneDX", "specVersion": "1.5", "components": [future]});
     fs::write(home.path("future.json"), sbom.to_string()).unwrap();
-    for (target, feed, path) in [
-        ("sbom:future.json", "eol", "endoflife.date/api/v1/products/full"),
-        ("sbom:tool.json", "nvd-overrides", overrides),
+    let dates = json!({"result": [{"name": "debian", "releases": [{"name": "12", "eolFrom": "2099-01-01"}]}]});
+    let record = json!({"_annotation": {"cve_id": "CVE-2030-0002"}, "cve": {"configurations": []}});
+    for (target, feed, path, content) in [
+        ("sbom:future.json", "eol", "endoflife.date/api/v1/products/full", dates),
+        ("sbom:tool.json", "nvd-overrides", overrides, record),
     ] {
-        let path = home.path("mirror").join(path);
-        fs::create_dir_all(path.parent().unwrap()).unwrap();
-        fs::write(&path, "{").unwrap();
+        fixtures::put(&home.path("mirror"), path, "{");
         let scan = || home.ok(&["scan", target, "--fetch-nvd", "--db-dir", feed]).stdout;
         let failed = scan();
         assert!(
@@ -97,8 +97,8 @@ fn a_failed_supplement_is_a_gap_until_the_next_scan_fetches_it() {
                 && failed.contains("(feed_missing)"),
             "{failed}"
         );
-        // A mirror that omits the feed causes no gap.
-        fs::remove_file(path).unwrap();
+
+        fixtures::put(&home.path("mirror"), path, content.to_string());
         assert!(!scan().contains("feed_missing"), "{feed}");
     }
 }

@@ -7,8 +7,14 @@ use std::path::Path;
 pub const KEV_PATH: &str =
     "www.cisa.gov/sites/default/files/feeds/known_exploited_vulnerabilities.json";
 
+pub const END_OF_LIFE_PATH: &str = "endoflife.date/api/v1/products/full";
+
+/// The feed `eol`. Without it, the built-in dates would end the releases in the tests one day.
+pub const END_OF_LIFE: &str =
+    r#"{"result": [{"name": "debian", "releases": [{"name": "12", "eolFrom": "2099-01-01"}]}]}"#;
+
 /// Writes the mirror: Debian's tracker with three openssl issues (fixed, unfixed and fixed long
-/// ago), one PyPI advisory, and KEV.
+/// ago), one PyPI advisory, KEV and end-of-life dates.
 pub fn write(mirror: &Path) {
     let debian = json!({
         "openssl": {
@@ -61,6 +67,7 @@ pub fn write(mirror: &Path) {
         }]
     });
     put(mirror, KEV_PATH, &kev.to_string());
+    put(mirror, END_OF_LIFE_PATH, END_OF_LIFE);
 }
 
 pub fn put(mirror: &Path, path: &str, content: &str) {

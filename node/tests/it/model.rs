@@ -94,6 +94,9 @@ impl Scenario {
         let start = |index| TestNode::start_with(move |config| configure(config, index));
         let nodes = join_all((0..node_count).map(start)).await;
 
+        // The model has AlmaLinux's errata, but not Red Hat's open vulnerabilities.
+        nodes[0].admin.put("/kedge/v1/feeds/drivers/rhel", &json!({"enabled": false})).await.ok();
+
         let registry = FakeRegistry::open().await;
         crate::admission::add(&nodes[0], &registry).await;
         let webhook = crate::admission::webhook(&nodes[0], json!([{"name": "all"}]), "block").await;

@@ -96,12 +96,6 @@ fn has_feed(manifest: Option<&Manifest>, name: &str) -> bool {
     manifest.is_some_and(|manifest| manifest.drivers.iter().any(|driver| driver.name == name))
 }
 
-fn select_nvd(options: &mut Options, part: NvdSelection) {
-    options.nvd = part;
-    options.drivers = ["nvd".to_owned()].into();
-    options.scopes = Some([Scope::Cpe].into());
-}
-
 impl OnDemand {
     /// Restricts `options` to the feeds of `scopes` that are missing or stale. Returns false if
     /// there are none. NVD is deferred unless `scopes` contains [`Scope::Cpe`] or the database
@@ -176,14 +170,14 @@ impl OnDemand {
             }
         };
 
-        select_nvd(options, part);
+        options.select_nvd(part);
         is_due
     }
 
     /// Restricts `options` to the latest changes in a stored part of NVD. Returns false if NVD has
     /// already failed in this scan.
     pub fn select_latest(&self, options: &mut Options, part: NvdSelection) -> bool {
-        select_nvd(options, part);
+        options.select_nvd(part);
         if options.public_copy != PublicCopyUse::Never {
             options.public_copy = PublicCopyUse::BeforePublisher;
         }

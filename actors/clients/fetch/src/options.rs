@@ -6,7 +6,8 @@ use crate::token::Token;
 use kedge_artifact::advisory::Scope;
 use kedge_artifact::time::Timestamp;
 use kedge_feeds::Source;
-use kedge_feeds::source::{Format, NVD_FILES, nvd_document};
+use kedge_feeds::dataset::Dataset;
+use kedge_feeds::source::{Format, NVD_EXPLOITED, NVD_FILES, nvd_document, nvd_year};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::path::PathBuf;
@@ -80,6 +81,10 @@ pub enum NvdSelection {
 }
 
 impl NvdSelection {
+    pub fn years_of<'a>(cves: impl Iterator<Item = &'a String>) -> Self {
+        Self::Years(cves.filter_map(|cve| nvd_year(cve)).collect())
+    }
+
     /// Returns true if only NVD's API can select the part.
     #[must_use]
     pub const fn is_query(&self) -> bool {
@@ -154,6 +159,33 @@ impl Options {
             pause_ms: 1000,
             tuf_anchor: kedge_signature::tuf::ANCHOR,
         }
+    }
+
+    /// Restricts the sync to a part of NVD.
+    pub fn select_nvd(&mut self, part: NvdSelection) {
+        self.nvd = part;
+        self.drivers = ["nvd".to_owned()].into();
+        self.scopes = Some([Scope::Cpe].into());
+    }
+
+    /// Returns true unless NVD is read from a directory, which cannot answer a query.
+    #[must_use]
+    pub fn has_nvd_api(&self) -> bool {
+        !matches!(self.bases.get("nvd").or(self.mirror.as_ref()), Some(Location::Directory(_)))
+    }
+
+    /// Returns the parts of NVD that have the CVEs of `current`'s KEV catalog, smallest first.
+    #[must_use]
+    pub fn exploited_selections(&self, current: &Dataset) -> Vec<NvdSelection> {
+        let manifest = current.manifest();
+        let cves = current.kev_entries().keys();
+
+        // A source that has answered the query before must keep that answer current.
+        let uses_years = manifest.input("nvd", NVD_EXPLOITED).is_none()
+            && cves.clone().all(|cve| manifest.has_nvd_year(cve));
+        let query = (self.has_nvd_api() && !uses_years).then_some(NvdSelection::Exploited);
+
+        query.into_iter().chain([NvdSelection::years_of(cves)]).collect()
     }
 
     /// Returns the base location of the documents of `source`.

@@ -23,8 +23,7 @@ pub(crate) fn wrong_clock(source: Timestamp, now: Timestamp) -> Option<String> {
 pub(crate) fn only_fixed(source: &Source, documents: &[DocumentResult]) -> Option<String> {
     let lacks = |document: &&DocumentResult| {
         let is_read = matches!(document.state, DocumentState::Updated | DocumentState::Unchanged);
-        let fuller = source.fuller_documents(&document.document).into_iter().next()?;
-        (is_read && !document.location.contains("-affected.xml")).then_some(fuller)
+        source.omitted_variant(&document.document, &document.location).filter(|_| is_read)
     };
     let missing: Vec<String> = documents.iter().filter_map(|document| lacks(&document)).collect();
     let first = missing.first()?;

@@ -53,6 +53,9 @@ pub const GO_ADVISORIES: &str = "Go/all.zip";
 /// osv.dev's archive with CVSS vectors for the CVEs in Alpine's secdb.
 pub const ALPINE_RATINGS: &str = "Alpine/all.zip";
 
+/// Ubuntu's archive with the affected packages. Its other archive only adds their states.
+pub const UBUNTU_RECORDS: &str = "osv/osv-all.tar.xz";
+
 /// The successor of the secdb of both Wolfi and Chainguard.
 pub const CHAINGUARD_ARCHIVE: &str = "chainguard/v3/osv/chainguard-osv.tar.gz";
 

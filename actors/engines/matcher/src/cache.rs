@@ -19,7 +19,7 @@ use crate::limits::{
     CVES_CACHED_MAX, DETAILS_BYTES, FINDINGS_CACHED_MAX, NAMES_CACHED_MAX, RESULTS_CACHED_MAX,
     ROWS_CACHED_MAX, ROWS_PER_NAME_MAX, VERSIONS_CACHED_MAX,
 };
-use crate::matchers::Lookup;
+use crate::matchers::{Lookup, Role};
 use crate::rating::Assessment;
 use crate::reuse::{KeyHashers, PackageResult, ResultKey};
 use crate::row::{self, BoundIds, ComparisonError, Place, VersionComparer, Versions};
@@ -37,9 +37,16 @@ pub struct AdvisoryCache {
 struct CacheState {
     generation: String,
     rows: TwoGenerationCache<Scope, Arc<Rows>>,
+    exploited_rows: TwoGenerationCache<Scope, Arc<Rows>>,
     ratings: TwoGenerationCache<(), Arc<Assessment>>,
     drafts: TwoGenerationCache<(), Arc<RatedDrafts>>,
     results: TwoGenerationCache<(), PackageResult, ResultKey>,
+}
+
+impl CacheState {
+    fn rows_for(&mut self, role: Role) -> &mut TwoGenerationCache<Scope, Arc<Rows>> {
+        if role == Role::Exploited { &mut self.exploited_rows } else { &mut self.rows }
+    }
 }
 
 /// The active rows for one name, and any problem from reading them.
@@ -166,15 +173,17 @@ impl AdvisoryCache {
         });
     }
 
-    /// Returns the rows for a name, reading them on a cache miss.
-    pub(crate) fn rows(&self, source: &dyn AdvisorySource, scope: &Scope, name: &str) -> Arc<Rows> {
-        if let Some(rows) = self.with(|held| held.rows.get(scope, name)) {
+    /// Returns the rows for a lookup, reading them on a cache miss.
+    pub(crate) fn rows(&self, source: &dyn AdvisorySource, lookup: &Lookup<'_>) -> Arc<Rows> {
+        let Lookup { scope, name, role, .. } = lookup;
+        if let Some(rows) = self.with(|held| held.rows_for(*role).get(scope, &**name)) {
             return rows;
         }
-        let rows = Arc::new(Rows::read(source, scope, name));
+
+        let rows = Arc::new(Rows::read(source, lookup));
         let kept = WeightedValue { value: Arc::clone(&rows), weight: rows.entries.len() };
         let most = (NAMES_CACHED_MAX, ROWS_CACHED_MAX);
-        self.with(|held| held.rows.put(scope, name.to_owned(), kept, most));
+        self.with(|held| held.rows_for(*role).put(scope, name.to_string(), kept, most));
         rows
     }
 
@@ -282,9 +291,9 @@ impl<K: Clone + Ord, V: Clone, N: Eq + Hash> TwoGenerationCache<K, V, N> {
 }
 
 impl Rows {
-    fn read(source: &dyn AdvisorySource, scope: &Scope, name: &str) -> Self {
-        let place = || format!("{} {name}", scope.label());
-        let all = match source.rows(scope, name) {
+    fn read(source: &dyn AdvisorySource, lookup: &Lookup<'_>) -> Self {
+        let place = || format!("{} {}", lookup.scope.label(), lookup.name);
+        let all = match lookup.rows(source) {
             Ok(rows) => rows,
             Err(error) => {
                 let code = "advisory_data_unreadable";

@@ -19,7 +19,8 @@ use crate::support;
 /// Code of the gap that only a download of all of NVD resolves.
 pub const NVD_DATA_MISSING: &str = "nvd_data_missing";
 
-const NVD_REMEDY: &str = "if a mirror omits NVD, add it there or disable the feed";
+/// Ends the message of a gap whose feed the user may do without.
+pub(crate) const MIRROR_REMEDY: &str = "if a mirror omits the feed, add it there or disable it";
 
 /// The source packages of Alpine's base image.
 const ALPINE_BASE: [&str; 11] = [
@@ -100,7 +101,7 @@ pub(crate) fn pending_ratings(
     };
     if let count @ 1.. = findings.iter().filter(awaits_nvd).count() {
         let what = format!(
-            "NVD has not been downloaded yet: findings without a severity: {count}; {NVD_REMEDY}"
+            "NVD has not been downloaded yet: findings without a severity: {count}; {MIRROR_REMEDY}"
         );
         return Some(Problem::error(RATINGS_MISSING, "", what));
     }
@@ -132,19 +133,18 @@ pub(crate) fn pending_supplements(
                         are used";
             gaps.push(Problem::info("end_of_life_built_in", distro.base.label(), what));
         } else if !support::is_rolling(distro) {
-            gaps.push(gap("eol", "the end-of-life status of the release is unknown"));
+            let effect =
+                format!("the end-of-life status of the release is unknown; {MIRROR_REMEDY}");
+            gaps.push(gap("eol", &effect));
         }
     }
 
     if context.distro.is_some_and(|distro| distro.is_alpine) && !context.uses_nvd_for_os {
         let effect = "known exploited vulnerabilities that Alpine has not fixed are not reported";
         if source.is_pending("kev") {
-            gaps.push(gap(
-                "kev",
-                &format!("{effect}; if a mirror omits KEV, add it there or disable the feed"),
-            ));
+            gaps.push(gap("kev", &format!("{effect}; {MIRROR_REMEDY}")));
         } else if source.are_exploited_records_pending() {
-            gaps.push(gap("nvd", &format!("{effect}; {NVD_REMEDY}")));
+            gaps.push(gap("nvd", &format!("{effect}; {MIRROR_REMEDY}")));
         }
     }
 
@@ -158,26 +158,22 @@ pub(crate) fn pending_supplements(
     let matched = coverage.iter().filter(|it| it.fetched.is_some());
     let scopes = matched.map(|it| Scope::of_label(&it.scope));
     for scope in scopes.chain(context.uses_nvd_for_os.then_some(Scope::Cpe)) {
-        let effect = match scope {
-            Scope::Cpe => "CVEs that NVD has not analyzed may be missing",
-            Scope::Ecosystem { .. } => {
-                "GitHub's advisories and the malware records are missing; a mirror must have Go/all.zip"
+        let Some(feed) = source.pending_supplement(&scope) else { continue };
+        let (effect, document) = match feed {
+            "nvd-overrides" => {
+                let effect = "CVEs that NVD has not analyzed may be missing";
+                gaps.push(gap(feed, &format!("{effect}; {MIRROR_REMEDY}")));
+                continue;
             }
-            Scope::Distro { .. } => {
-                "the advisories of extras are missing; a mirror must have extras-catalog.json"
-            }
+            "alpine" if is_from_alpine_main(sbom, &scope, source) => continue,
+            "alpine" => ("the advisories of community packages", "community.json"),
+            "amazon" => ("the advisories of extras", "extras-catalog.json"),
+            "osv" => ("GitHub's advisories and the malware records for Go", "Go/all.zip"),
+            _ => ("the vulnerabilities without a fix", "SUSE's -affected.xml.gz files"),
         };
 
-        match source.pending_supplement(&scope) {
-            Some("alpine") if is_from_alpine_main(sbom, &scope, source) => {}
-            Some("alpine") => {
-                let effect =
-                    "community packages are not matched; a mirror must have community.json";
-                gaps.push(gap("alpine", effect));
-            }
-            Some(feed) => gaps.push(gap(feed, effect)),
-            None => {}
-        }
+        let what = format!("the {feed} feed lacks {effect}; a mirror must have {document}");
+        gaps.push(Problem::error("feed_missing", feed, what));
     }
     gaps
 }
@@ -352,7 +348,7 @@ fn without_data(scope: &Scope, package_count: u32) -> Problem {
 /// Returns why a scope may have no data.
 fn cause(scope: &Scope, source: &dyn AdvisorySource) -> Option<String> {
     if let Some(feed) = source.pending_feed(scope) {
-        return Some(format!("the {feed} feed has not been downloaded yet"));
+        return Some(format!("the {feed} feed has not been downloaded yet, or a mirror omits it"));
     }
     let Scope::Distro { id, .. } = scope else { return None };
     match id.as_str() {

@@ -12,6 +12,7 @@ use kedge_artifact::time::Timestamp;
 use kedge_artifact::ubuntu;
 
 use crate::channels::Channels;
+use crate::coverage::MIRROR_REMEDY;
 use crate::layered::{LayeredProducts, product_tag};
 use crate::matchers::Role;
 use crate::matchers::os::source_name;
@@ -254,7 +255,7 @@ pub(crate) fn choose(
     {
         let message = format!(
             "vulnerabilities without a fix in {} are not reported: the {feed} feed has not been \
-             downloaded yet",
+             downloaded yet; {MIRROR_REMEDY}",
             base.label()
         );
         let place = scope(id, version, "").label();

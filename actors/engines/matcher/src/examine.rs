@@ -183,7 +183,7 @@ impl<'a> Examiner<'a> {
             if self.rows_left.is_none() {
                 break;
             }
-            let rows = self.shelf.rows(self.source, lookup.scope, &lookup.name);
+            let rows = self.shelf.rows(self.source, lookup);
             self.problems.extend(rows.problem.clone());
             if !self.consume_budget(rows.read) {
                 break;
@@ -262,12 +262,10 @@ impl<'a> Examiner<'a> {
             return;
         }
         let nearest = lookup.is_short().then(|| Nearest::of(package, rows, lookup));
-        let source = self.source;
         let applies = |it: &&RowPlace| {
             let affected = || &rows.candidate(it.number).affected;
             (it.always_fits || row::fits(affected(), package, context).is_ok())
                 && nearest.as_ref().is_none_or(|nearest| nearest.has(affected()))
-                && lookup.uses(&rows.candidate(it.number).vulnerability, source)
         };
 
         let places = rows.places(lookup, self.options);

@@ -214,16 +214,16 @@ impl Explainer<'_> {
     }
 
     fn explain_rows(&self, package: &Package, lookup: &Lookup<'_>, reasons: &mut BTreeSet<Reason>) {
-        let rows = self.matching.source.candidates(lookup.scope, &lookup.name).unwrap_or_default();
-        let about = |row: &Candidate| {
+        let rows = lookup.rows(self.matching.source).unwrap_or_default();
+        let about = |row: &&Candidate| {
             row.affected.level == lookup.level
-                && lookup.uses(&row.vulnerability, self.matching.source)
                 && ids::covered_ids(&row.vulnerability).any(|id| self.ids.contains(id))
         };
         let mut numbers = BoundIds::default();
         let rows: Vec<(Candidate, Versions)> = rows
-            .into_iter()
+            .iter()
             .filter(about)
+            .cloned()
             .map(|row| {
                 let versions = Versions::of(&row.affected, &mut numbers);
                 (row, versions)

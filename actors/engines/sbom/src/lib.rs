@@ -200,13 +200,19 @@ pub fn import(bytes: &[u8]) -> Result<Sbom, SbomError> {
     Ok(sbom)
 }
 
-/// Adds the `sbom_empty` gap to an imported SBOM that has no package of a known type. Idempotent.
+/// Adds the `sbom_empty` gap to an imported SBOM that has no package of a known type, unless it
+/// describes a project without dependencies. Idempotent.
 pub fn flag_if_empty(sbom: &mut Sbom) {
     let is_unknown = |package: &Package| {
         package.kind == PackageKind::Other
             && !matches!(&package.details, PackageDetails::Program { cpes, .. } if !cpes.is_empty())
     };
     let is_reported = sbom.problems.iter().any(|it| it.code == "package_not_identified");
+    let has_no_dependencies = sbom.packages.is_empty() && !sbom.projects.is_empty();
+    if has_no_dependencies {
+        return;
+    }
+
     if sbom.packages.is_empty() || (!is_reported && sbom.packages.iter().all(is_unknown)) {
         let what = match sbom.packages.is_empty() {
             true => "the SBOM lists no packages; check the step that generated it",

@@ -9,14 +9,14 @@ use crate::text;
 use kedge_artifact::advisory::{AdvisorySource, Scope};
 use kedge_artifact::time::Timestamp;
 use kedge_feeds::dataset::Dataset;
-use kedge_feeds::source::{ARCHIVE_LATEST, NVD_EXPLOITED, nvd_document, nvd_year};
+use kedge_feeds::source::{ARCHIVE_LATEST, UBUNTU_RECORDS, nvd_document, nvd_year};
 use kedge_fetch::limits::{
     GATE_RATINGS_TIMEOUT, NVD_LOOKUP_IDS, NVD_LOOKUPS_MAX, NVD_REQUESTS, OPTIONAL_TIMEOUT,
     RATINGS_TIMEOUT,
 };
 use kedge_fetch::{
-    DriverState, LocalStore, Location, NvdSelection, OnDemand, Options, PrefetchedChanges,
-    PublicCopyUse, StoreError,
+    DriverState, LocalStore, NvdSelection, OnDemand, Options, PrefetchedChanges, PublicCopyUse,
+    StoreError,
 };
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -128,9 +128,13 @@ impl<'a> OnDemandDatabase<'a> {
     ) -> Result<Arc<Dataset>, Failure> {
         let fetch = async |part| self.fetch_part(session, part, demand).await;
 
-        if demand.allows_lookup && self.has_api()? && cves.len() <= NVD_LOOKUPS_MAX {
+        let has_api = self.mirror.options(&self.store)?.has_nvd_api();
+        if demand.allows_lookup && has_api && cves.len() <= NVD_LOOKUPS_MAX {
             // The stored years come first, because updating them discards the earlier lookups.
-            fetch(years_of(cves.iter().filter(|cve| current.manifest().has_nvd_year(cve)))).await?;
+            fetch(NvdSelection::years_of(
+                cves.iter().filter(|cve| current.manifest().has_nvd_year(cve)),
+            ))
+            .await?;
 
             let update = fetch(NvdSelection::Cves(cves.clone())).await?;
             let has_gap = cves.iter().any(|cve| update.dataset.is_rating_pending(cve));
@@ -139,7 +143,7 @@ impl<'a> OnDemandDatabase<'a> {
             }
         }
 
-        Ok(fetch(years_of(cves.iter())).await?.dataset)
+        Ok(fetch(NvdSelection::years_of(cves.iter())).await?.dataset)
     }
 
     /// Fetches NVD's records of the known exploited CVEs: with one query if possible, and otherwise
@@ -147,29 +151,21 @@ impl<'a> OnDemandDatabase<'a> {
     pub(crate) async fn add_exploited(
         &self,
         session: &Session,
-        current: &Dataset,
+        current: &Arc<Dataset>,
         demand: Demand,
     ) -> Result<Arc<Dataset>, Failure> {
-        let fetch = async |part| self.fetch_part(session, part, demand).await;
-        let cves = current.kev_entries().keys();
-
-        // A source that has answered the query before must keep that answer current.
-        let manifest = current.manifest();
-        let uses_years = manifest.input("nvd", NVD_EXPLOITED).is_none()
-            && cves.clone().all(|cve| manifest.has_nvd_year(cve));
-        if self.has_api()? && !uses_years {
-            let update = fetch(NvdSelection::Exploited).await?;
+        let mut dataset = Arc::clone(current);
+        for part in self.mirror.options(&self.store)?.exploited_selections(current) {
+            let update = self.fetch_part(session, part, demand).await?;
             let has_gap = update.dataset.are_exploited_records_pending();
-            if !(update.is_unsupported() || has_gap && demand.is_gated) {
-                return Ok(update.dataset);
+            let is_done = !(update.is_unsupported() || has_gap && demand.is_gated);
+
+            dataset = update.dataset;
+            if is_done {
+                break;
             }
         }
-
-        Ok(fetch(years_of(cves)).await?.dataset)
-    }
-
-    fn has_api(&self) -> Result<bool, Failure> {
-        Ok(!matches!(self.mirror.network()?.mirror, Some(Location::Directory(_))))
+        Ok(dataset)
     }
 
     async fn fetch_part(
@@ -280,10 +276,6 @@ impl<'a> OnDemandDatabase<'a> {
     }
 }
 
-fn years_of<'a>(cves: impl Iterator<Item = &'a String>) -> NvdSelection {
-    NvdSelection::Years(cves.filter_map(|cve| nvd_year(cve)).collect())
-}
-
 /// Returns the stored part of NVD that a scan with these CVEs uses, and the time of its oldest data.
 pub(crate) fn stored_nvd(
     dataset: &Dataset,
@@ -332,11 +324,7 @@ pub(crate) fn announce(session: &Session, options: &Options, current: Option<&Da
     for feed in &options.drivers {
         let megabytes = match feed.as_str() {
             "rhel" if lacks("rhel", ARCHIVE_LATEST) => 320,
-            "ubuntu"
-                if !options.accepts_ubuntu_summary && lacks("ubuntu", "osv/osv-all.tar.xz") =>
-            {
-                115
-            }
+            "ubuntu" if !options.accepts_ubuntu_summary && lacks("ubuntu", UBUNTU_RECORDS) => 115,
             "nvd"
                 if options.nvd == NvdSelection::All
                     && lacks_nvd

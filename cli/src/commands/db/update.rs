@@ -10,7 +10,7 @@ use crate::commands::scan::target::is_offline;
 use crate::exit::{Exit, Failure};
 use crate::text;
 use clap::Args;
-use kedge_artifact::advisory::Scope;
+use kedge_artifact::advisory::{AdvisorySource, Scope};
 use kedge_feeds::dataset::Manifest;
 use kedge_feeds::{SOURCES, Source};
 use kedge_fetch::{DriverState, LocalStore, Location, OnDemand, Options, SyncOutcome};
@@ -83,6 +83,13 @@ pub(crate) async fn run(
     let _incoming = Incoming(options.output.clone());
     let copy = args.shared.open(session, &options, &args.registry)?;
     options.force_shrink = args.force && copy.is_some();
+
+    // A shared copy has no excerpt of NVD, and a database with all of NVD must keep it current.
+    let has_nvd = previous.as_ref().is_some_and(|it| it.coverage(&Scope::Cpe).is_some());
+    if needs_exploited(&options) && (copy.is_some() || has_nvd) {
+        options.scopes.get_or_insert_default().insert(Scope::Cpe);
+    }
+
     if is_offline(args.offline) {
         check_offline(args, &options, copy.is_some())?;
     }
@@ -101,13 +108,17 @@ pub(crate) async fn run(
         store.set_on_demand(on_demand.as_ref()).map_err(store_failure)?;
     }
     let partial = (install && !args.force).then_some(&store);
-    let outcome = match copy {
+    let mut outcome = match copy {
         Some(copy) if args.shared.feeds_fallback && !is_offline(args.offline) => {
             sync::pull_or_run(session, &options, &*copy, previous).await?
         }
         Some(copy) => sync::pull(session, &options, &*copy, previous).await?,
         None => sync::run(session, &options, previous, partial).await?,
     };
+    if needs_exploited(&options) {
+        add_exploited(session, &options, &mut outcome).await?;
+    }
+
     let Some(dataset) = &outcome.dataset else { return Err(no_feeds_error(&outcome)) };
     warn_about_formats(session, dataset.manifest());
     if install {
@@ -126,6 +137,43 @@ pub(crate) async fn run(
         session.ui.note("the database is current");
     }
     finish(&outcome, Exit::Ok)
+}
+
+/// Returns true if the update is for Alpine, and would not fetch NVD.
+fn needs_exploited(options: &Options) -> bool {
+    let scopes = || options.scopes.iter().flatten();
+    let is_alpine = |scope: &Scope| matches!(scope, Scope::Distro { id, .. } if id == "alpine");
+
+    scopes().any(is_alpine)
+        && !scopes().any(|scope| *scope == Scope::Cpe)
+        && options.drivers.is_empty()
+        && !options.disabled.contains("nvd")
+}
+
+/// Adds NVD's records of the known exploited CVEs, from the first source that has them.
+async fn add_exploited(
+    session: &Session,
+    options: &Options,
+    outcome: &mut SyncOutcome,
+) -> Result<(), Failure> {
+    let current = outcome.dataset.as_deref().filter(|it| !it.kev_entries().is_empty());
+    let Some(current) = current else { return Ok(()) };
+
+    for part in options.exploited_selections(current) {
+        let mut options = options.clone();
+        options.select_nvd(part);
+        let next = sync::run(session, &options, outcome.dataset.clone(), None).await?;
+
+        outcome.changed |= next.changed;
+        outcome.dataset = next.dataset.or(outcome.dataset.take());
+        outcome.drivers.retain(|feed| feed.driver != "nvd");
+        outcome.drivers.extend(next.drivers.into_iter().filter(|feed| feed.driver == "nvd"));
+
+        if outcome.dataset.as_ref().is_some_and(|it| !it.are_exploited_records_pending()) {
+            break;
+        }
+    }
+    Ok(())
 }
 
 /// Returns true if the update fetches only optional feeds, from the hosts that scans use. Such a
@@ -179,10 +227,11 @@ fn options(args: &UpdateArgs, store: &LocalStore, is_new: bool) -> Result<Option
     options.drivers = args.driver.iter().cloned().collect();
     options.disabled = args.disable.iter().cloned().collect();
     options.scopes = (!args.scope.is_empty()).then(|| args.scope.iter().cloned().collect());
-    let is_partial = !args.scope.is_empty() || is_new && !args.driver.is_empty();
-    if is_partial && !options.disabled.contains("nvd") {
-        // Without NVD, a finding that only NVD rates must be reported as a gap.
-        options.deferred.insert("nvd".to_owned());
+    if !args.scope.is_empty() || is_new && !args.driver.is_empty() {
+        // A result that depends on a feed that was left out must have a gap.
+        let others = SOURCES.iter().filter(|source| source.completes_other_feeds());
+        let names = others.map(|source| source.name.to_owned());
+        options.deferred = names.filter(|name| !args.disable.contains(name)).collect();
     }
     for base in &args.base {
         let (name, place) = base.split_once('=').ok_or_else(|| {
@@ -195,7 +244,9 @@ fn options(args: &UpdateArgs, store: &LocalStore, is_new: bool) -> Result<Option
 
 fn check_offline(args: &UpdateArgs, options: &Options, is_shared: bool) -> Result<(), Failure> {
     let is_remote = |source: &&Source| {
-        !is_shared && options.fetches(source) && matches!(options.base(source), Location::Web(_))
+        let is_fetched =
+            options.fetches(source) || source.name == "nvd" && needs_exploited(options);
+        !is_shared && is_fetched && matches!(options.base(source), Location::Web(_))
     };
     let what = match SOURCES.iter().find(is_remote) {
         Some(source) => format!("offline: feed '{}' is not in a local directory", source.name),

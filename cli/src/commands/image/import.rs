@@ -63,6 +63,10 @@ pub(super) async fn send(
     };
     let mut parts = Parts::new()?;
     match target::locate(&place(from, &args.image))? {
+        ResolvedTarget::Sbom(..) if args.catalogers.is_some() => {
+            return Err(Failure::usage(format!("--catalogers has no effect on the SBOM {from}"))
+                .hint("pass it to the command that generates the SBOM"));
+        }
         ResolvedTarget::Sbom(path, _) => {
             request.platform = args.platform.first().cloned();
             parts.put("sbom", Some(input::document(&path)?));

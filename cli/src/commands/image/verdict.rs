@@ -14,7 +14,7 @@ use crate::exit::{Exit, Failure};
 use crate::gate::{self, AllowedGaps};
 use crate::not_checked::{from_api_or_unknown, repeats_gap};
 use crate::output::list::{Column, ListOutput, column, whole, wide, wraps};
-use crate::output::table::{Cell, Tone, plain};
+use crate::output::table::plain;
 use crate::text;
 use clap::Args;
 use kedge_api::anchore::checks::{
@@ -442,7 +442,7 @@ const fn action(action: PolicyAction) -> &'static str {
 pub(super) fn headline(evaluation: &PolicyEvaluation, result: &PolicyEvaluationResult) -> String {
     format!(
         "evaluation {} ({}), policy {}, tag {}, evaluated {}",
-        status(result.status),
+        qualified_status(result.status, &gaps(result)),
         action(result.final_action),
         evaluation.policy_id,
         evaluation.evaluated_tag,
@@ -461,8 +461,8 @@ fn show(
         FinalActionReason::Allowlisted => "on the list of allowed images",
         FinalActionReason::Denylisted => "on the list of denied images",
     };
-    let mut facts = vec![
-        ("evaluation", action_cell(status(result.status))),
+    let facts = vec![
+        ("evaluation", action_cell(qualified_status(result.status, &gaps(result)))),
         ("action", action_cell(action(result.final_action))),
         ("reason", reason.into()),
         ("findings", result.number_of_findings.to_string().into()),
@@ -471,17 +471,15 @@ fn show(
         ("digest", evaluation.image_digest.to_string().into()),
         ("evaluated", text::age(result.evaluation_time).into()),
     ];
-    facts.extend(incomplete(result.status, &gaps(result)));
     output.object(session.out, "PolicyEvaluation", evaluation, facts)
 }
 
-/// Returns the fact that qualifies a pass with gaps.
-pub(crate) fn incomplete(
-    status: PolicyStatus,
-    gaps: &[NotChecked],
-) -> Option<(&'static str, Cell)> {
-    let is_incomplete = status == PolicyStatus::Pass && !gaps.is_empty();
-    is_incomplete.then(|| ("verdict", Cell::toned("incomplete", Tone::Warn)))
+/// Returns the status for people, who must not read "pass" if a gate would not pass.
+pub(crate) const fn qualified_status(verdict: PolicyStatus, gaps: &[NotChecked]) -> &'static str {
+    match verdict {
+        PolicyStatus::Pass if !gaps.is_empty() => "incomplete",
+        PolicyStatus::Pass | PolicyStatus::Fail => status(verdict),
+    }
 }
 
 pub(crate) fn columns() -> [Column<PolicyEvaluationFinding>; 7] {

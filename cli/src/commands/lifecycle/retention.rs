@@ -16,7 +16,7 @@ pub(crate) struct RetentionArgs {
     /// Keep this many revisions of each source repository or uploaded SBOM; 0 keeps all
     #[arg(long, value_name = "COUNT")]
     source_revisions: Option<u32>,
-    /// Keep this many versions of each application, and those marked as supported; 0 keeps all
+    /// Keep this many versions of each application, and every supported one; 0 keeps all
     #[arg(long, value_name = "COUNT")]
     application_versions: Option<u32>,
     /// Delete exceptions this many days after they expire; 0 keeps all

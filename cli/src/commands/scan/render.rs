@@ -443,7 +443,7 @@ fn row(finding: &Finding, wide: bool, has_score: bool) -> Vec<Cell> {
 pub(crate) fn action_cell(word: &str) -> Cell {
     let tone = match word {
         "stop" | "fail" => Tone::Bad,
-        "warn" => Tone::Warn,
+        "warn" | "incomplete" => Tone::Warn,
         _ => Tone::Good,
     };
     Cell::toned(word, tone)

@@ -1,7 +1,7 @@
 //! `source check`.
 
 use super::id;
-use crate::commands::image::verdict::{columns, evidence, incomplete, warn_about_problems};
+use crate::commands::image::verdict::{columns, evidence, qualified_status, warn_about_problems};
 use crate::commands::scan::render::action_cell;
 use crate::commands::{fix_plan, policy};
 use crate::exit::{Exit, Failure};
@@ -60,15 +60,14 @@ async fn check(session: &Session, client: &Client, args: &CheckArgs) -> Result<E
     };
     let evaluation =
         client.call(GetSourcePolicyCheck { source_id: source_id.clone(), query }).await?;
-    let status = if evaluation.status == PolicyStatus::Pass { "pass" } else { "fail" };
     let gaps = from_api(evaluation.kedge_not_checked.clone());
-    let mut facts = vec![
+    let status = qualified_status(evaluation.status, &gaps);
+    let facts = vec![
         ("evaluation", action_cell(status)),
         ("findings", evaluation.number_of_findings.to_string().into()),
         ("policy", evaluation.policy.id.as_str().into()),
         ("evaluated", text::age(evaluation.evaluation_time).into()),
     ];
-    facts.extend(incomplete(evaluation.status, &gaps));
 
     if args.detail {
         let output = args.output.with_response(&evaluation)?;

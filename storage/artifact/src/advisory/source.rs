@@ -34,6 +34,16 @@ pub trait AdvisorySource {
         self.candidates(scope, package).map(Into::into)
     }
 
+    /// Returns those [`AdvisorySource::rows`] of a product in [`Scope::Cpe`] whose CVE is in KEV.
+    fn exploited_rows(&self, product: &str) -> Result<Arc<[Candidate]>, SourceError> {
+        self.rows(&Scope::Cpe, product).map(|rows| self.only_exploited(&rows))
+    }
+
+    /// Returns the rows whose CVE is in KEV.
+    fn only_exploited(&self, rows: &[Candidate]) -> Arc<[Candidate]> {
+        rows.iter().filter(|row| self.kev(&row.vulnerability.id).is_some()).cloned().collect()
+    }
+
     /// Returns the complete form of a record from [`AdvisorySource::rows`].
     fn described(&self, record: &Arc<Vulnerability>) -> Result<Arc<Vulnerability>, SourceError> {
         Ok(Arc::clone(record))

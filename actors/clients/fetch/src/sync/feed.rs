@@ -18,7 +18,8 @@ use futures::{StreamExt, TryStreamExt};
 use kedge_feeds::Source;
 use kedge_feeds::dataset::{Entry, InputManifest, MissingInput, NORMALIZER_VERSION, RETIRED};
 use kedge_feeds::source::{
-    AMAZON_EXTRAS, Documents, Format, GO_ADVISORIES, NVD_EXPLOITED, NVD_LOOKUPS, single_release,
+    AMAZON_EXTRAS, Documents, Format, GO_ADVISORIES, NVD_EXPLOITED, NVD_LOOKUPS, UBUNTU_RECORDS,
+    single_release,
 };
 use kedge_task::{Blocking, try_blocking};
 use std::sync::Arc;
@@ -163,13 +164,19 @@ impl FeedSync {
         let mut state = self.state.lock();
         for (result, _) in processed.iter_mut().filter(|(it, _)| it.state == DocumentState::Absent)
         {
-            // A release without any data is already a gap. Go's own database is another feed.
+            // A release without any data is already a gap.
+            let has =
+                |prefix| state.of_feed(source.name).any(|it| it.input.document.starts_with(prefix));
             let release = result.document.split_inclusive('/').next().unwrap_or_default();
-            let is_covered = result.document == GO_ADVISORIES
-                || state.of_feed(source.name).any(|it| it.input.document.starts_with(release));
             let is_main = source.documents == Documents::AlpineReleases
                 && result.document.ends_with("/main.json");
-            if !(is_covered && (is_main || fewer_findings(result).is_some())) {
+            let hides_findings = match result.document.as_str() {
+                // Go's own database is another feed.
+                GO_ADVISORIES => true,
+                UBUNTU_RECORDS => has("vex/"),
+                _ => has(release) && (is_main || fewer_findings(result).is_some()),
+            };
+            if !hides_findings {
                 continue;
             }
 
@@ -390,8 +397,7 @@ impl FeedSync {
         let is_absent =
             self.options.scopes.is_some() || self.options.is_mirrored(source) && !has_data;
 
-        // Any other absent feed shows as a scope without data, but these two concern other scopes.
-        if !has_data && (!is_absent || matches!(source.format, Format::Nvd | Format::Kev)) {
+        if !has_data && (!is_absent || source.completes_other_feeds()) {
             let driver = source.name.to_owned();
             state.missing.insert(MissingInput { driver, document: String::new() });
         }

@@ -1,7 +1,9 @@
 //! Published copies: pulled whole, or read block by block.
 
 use crate::server::Server;
-use crate::support::{PYPI, TestDir, ecosystem, opened, osv_zip, reason, run, state};
+use crate::support::{
+    KEV, PYPI, TestDir, ecosystem, opened, osv_zip, reason, run, state, testdata,
+};
 use kedge_artifact::advisory::AdvisorySource;
 use kedge_artifact::digest::Digest;
 use kedge_feeds::Source;
@@ -320,6 +322,35 @@ async fn a_summarized_segment_is_downloaded_when_a_lookup_needs_it() {
     assert!(dataset.by_id("TEST-L").is_err());
     assert!(remote.fetch_missed().await.unwrap());
     assert_eq!(dataset.by_id("TEST-L").unwrap(), opened(&local).by_id("TEST-L").unwrap());
+}
+
+#[tokio::test]
+async fn known_exploited_rows_come_from_the_summary() {
+    let published = PublishedCopy::new().await;
+    let catalog =
+        json!({"vulnerabilities": [{"cveID": "CVE-2030-6002", "dateAdded": "2030-01-01"}]});
+    let overrides = "github.com/anchore/nvd-data-overrides/archive/refs/heads/main.tar.gz";
+    published.place.put(KEV, catalog.to_string().as_bytes());
+    published.place.put("services.nvd.nist.gov/rest/json/cves/2.0", &testdata("nvd.json"));
+    published.place.put(overrides, &testdata("nvd-override.json"));
+
+    let local = published.publish(1000).await;
+    let copy = published.copy();
+    let remote =
+        RemoteDataset::open(&copy, &manifest(&copy).await.unwrap(), &[].into()).await.unwrap();
+    let dataset = remote.dataset();
+
+    let rows = dataset.exploited_rows("test:client").unwrap();
+    assert_eq!(rows.len(), 1);
+    assert_eq!(rows, opened(&local).exploited_rows("test:client").unwrap());
+    assert_eq!(dataset.exploited_rows("test:test_server").unwrap().len(), 0);
+    assert!(!remote.fetch_missed().await.unwrap());
+
+    // Only a finding needs the texts.
+    let record = &rows[0].vulnerability;
+    assert!(dataset.described(record).is_err());
+    assert!(remote.fetch_missed().await.unwrap());
+    assert_eq!(dataset.described(record), opened(&local).described(record));
 }
 
 #[tokio::test]

@@ -151,6 +151,7 @@ async fn core_is_covered_without_extras_but_not_by_them() {
     let without_catalog = failing("catalog", 403, 1).await;
     assert_eq!(state(&without_catalog, "amazon"), &DriverState::Updated);
     assert!(is_covered(&without_catalog));
+    assert_eq!(opened(&without_catalog).pending_supplement(&distro("amazon", "2")), Some("amazon"));
     let without_2027 = failing("al2027", 403, 1).await;
     assert_eq!(state(&without_2027, "amazon"), &DriverState::Updated);
     let without_core = failing("/2/core/", 404, 2).await;

@@ -300,7 +300,7 @@ impl Dataset {
     }
 
     /// Returns the end-of-life dates, sorted by product and release. The built-in dates apply while
-    /// the feed is pending, but not if it is disabled or a mirror omits it.
+    /// the feed is pending, but not if it is disabled.
     #[must_use]
     pub fn ends_of_life(&self) -> &[EndOfLife] {
         match self.downloaded_ends_of_life() {

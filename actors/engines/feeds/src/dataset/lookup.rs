@@ -196,9 +196,11 @@ impl Dataset {
     /// Adds the texts to a record that was read without them.
     fn with_texts(&self, record: &Arc<Vulnerability>) -> Result<Arc<Vulnerability>, DatasetError> {
         // The record's own feed comes first, which saves reading other feeds' records of the CVE.
-        for is_own_feed in [true, false] {
+        // Only a record from the summary is in none of the available segments.
+        for (is_own_feed, is_available) in [(true, true), (false, true), (true, false)] {
             let mut places = self.id_places(id_key(&record.id), |member| {
-                member.available().is_some() && member.has_feed(&record.driver) == is_own_feed
+                member.available().is_some() == is_available
+                    && member.has_feed(&record.driver) == is_own_feed
             })?;
             places.retain(|place| place.row == IdKind::Own.number());
 
@@ -256,6 +258,13 @@ impl AdvisorySource for Dataset {
             found.extend_from_slice(&rows(name)?);
         }
         Ok(found.into())
+    }
+
+    fn exploited_rows(&self, product: &str) -> Result<Arc<[Candidate]>, SourceError> {
+        match self.summary.as_ref().and_then(|summary| summary.exploited_rows(product)) {
+            Some(rows) => rows.map(Into::into).map_err(unreadable),
+            None => self.rows(&Scope::Cpe, product).map(|rows| self.only_exploited(&rows)),
+        }
     }
 
     fn described(&self, record: &Arc<Vulnerability>) -> Result<Arc<Vulnerability>, SourceError> {

@@ -1,7 +1,7 @@
 //! The manifest, which lists a generation's inputs and their timestamps. It is JSON, so that people
 //! and other programs can read it.
 
-use super::{DatasetError, NORMALIZER_VERSION, damaged};
+use super::{DatasetError, NORMALIZER_VERSION, RETIRED, damaged};
 use crate::limits;
 use crate::skips::StatementCounts;
 use crate::source::{CONTENT_SETS, SOURCES, Source, nvd_document, nvd_year, single_release};
@@ -50,7 +50,7 @@ pub struct Manifest {
     pub summary: Option<SegmentFile>,
 }
 
-/// A document whose first download is still running, has failed, or was deferred.
+/// A document whose first download is still running, has failed or was deferred, or that a mirror omits.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct MissingInput {
     /// Name of the feed.
@@ -291,9 +291,23 @@ impl Manifest {
             return self.has_only_ubuntu_summary(scope).then_some("ubuntu");
         }
 
-        self.missing.iter().find_map(|missing| {
+        let lacking = self.missing.iter().find_map(|missing| {
             let source = Source::named(&missing.driver)?;
             source.supplements(&missing.document, scope).then_some(source.name)
+        });
+        lacking.or_else(|| self.feed_without_unfixed(scope))
+    }
+
+    /// Returns the feed whose mirror had only the fixed vulnerabilities of `scope`.
+    fn feed_without_unfixed(&self, scope: &Scope) -> Option<&'static str> {
+        self.drivers.iter().find_map(|driver| {
+            let source = Source::named(&driver.name)?;
+            let is_partial = |input: &InputManifest| {
+                source.omitted_variant(&input.document, &input.location).is_some()
+                    && source.is_used_for(&input.document, scope)
+                    && !input.document.ends_with(RETIRED)
+            };
+            driver.inputs.iter().any(is_partial).then_some(source.name)
         })
     }
 

@@ -58,22 +58,10 @@ pub(super) fn encode(advisory: Advisory) -> Result<Vec<u8>, EncodeError> {
     let Advisory { mut vulnerability, affected } = advisory;
     let texts = Texts::take(&mut vulnerability);
     let standard = bincode::config::standard();
-    let mut packages = Vec::with_capacity(affected.len() * 8);
+    let head = encode_head(&vulnerability, affected.iter())?;
 
-    let mut head = Vec::with_capacity(USUAL_PIECE_BYTES);
-    let mut piece = Vec::with_capacity(USUAL_PIECE_BYTES);
-    bincode::serde::encode_into_std_write(&vulnerability, &mut piece, standard)?;
-    if vulnerability.ssvc != Ssvc::default() {
-        bincode::serde::encode_into_std_write(vulnerability.ssvc, &mut piece, standard)?;
-    }
-    push_piece(&mut head, &piece);
-
-    for affected in &affected {
-        packages.extend(package_key(&affected.scope, &affected.package).to_le_bytes());
-        piece.clear();
-        bincode::serde::encode_into_std_write(affected, &mut piece, standard)?;
-        push_piece(&mut head, &piece);
-    }
+    let keys = affected.iter().map(|row| package_key(&row.scope, &row.package));
+    let packages: Vec<u8> = keys.flat_map(u64::to_le_bytes).collect();
 
     let mut ids = Vec::new();
     let mut name = |id: &String, kind: IdKind| {
@@ -91,6 +79,29 @@ pub(super) fn encode(advisory: Advisory) -> Result<Vec<u8>, EncodeError> {
     push_piece(&mut bytes, &head);
     bincode::serde::encode_into_std_write(&texts, &mut bytes, standard)?;
     Ok(bytes)
+}
+
+/// Encodes a [`Head`]. The record must have no texts.
+pub(super) fn encode_head<'a>(
+    record: &Vulnerability,
+    rows: impl Iterator<Item = &'a Affected>,
+) -> Result<Vec<u8>, EncodeError> {
+    let standard = bincode::config::standard();
+    let mut head = Vec::with_capacity(USUAL_PIECE_BYTES);
+    let mut piece = Vec::with_capacity(USUAL_PIECE_BYTES);
+
+    bincode::serde::encode_into_std_write(record, &mut piece, standard)?;
+    if record.ssvc != Ssvc::default() {
+        bincode::serde::encode_into_std_write(record.ssvc, &mut piece, standard)?;
+    }
+    push_piece(&mut head, &piece);
+
+    for row in rows {
+        piece.clear();
+        bincode::serde::encode_into_std_write(row, &mut piece, standard)?;
+        push_piece(&mut head, &piece);
+    }
+    Ok(head)
 }
 
 impl<'a> Record<'a> {

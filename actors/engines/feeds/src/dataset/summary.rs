@@ -2,23 +2,29 @@
 //!
 //! The ratings of a scan's CVEs are spread over thousands of blocks, and a short name requires all
 //! blocks of its scope. A summary has both in one small file, so a scan opens a summarized segment
-//! only to look up a package. See `docs/decisions/028-segments.md`.
+//! only to look up a package. It also has NVD's rows of the known exploited CVEs, which every Alpine
+//! image needs. See `docs/decisions/028-segments.md`.
 
 use super::format::push_piece;
-use super::record::{Head, Pieces, decode};
+use super::record::{Head, Pieces, decode, encode_head};
 use super::short_names::{ShortNames, add_short_names};
 use super::{BuildError, Dataset, DatasetError, Part, damaged, format, segment};
 use crate::{limits, record};
 use kedge_artifact::advisory::{
-    Advisory, Affected, Fix, Level, Qualifiers, Scope, Severity, Verdict, Vulnerability,
-    VulnerabilityStatus,
+    Advisory, AdvisorySource, Affected, Candidate, Fix, Level, Qualifiers, Scope, Severity,
+    Verdict, Vulnerability, VulnerabilityStatus,
 };
 use kedge_artifact::time::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
 
 /// IDs that differ only in this many final bytes are stored together.
 const SUFFIX_BYTES: usize = 2;
+
+/// Starts the keys of the products in [`Summary::groups`], which no prefix of an ID equals. This key
+/// itself shows that the summary has the products.
+const EXPLOITED_KEY: &str = "exploited ";
 
 /// The encoding is positional. A change needs another field in [`super::Manifest`].
 #[derive(Default, Serialize, Deserialize)]
@@ -28,6 +34,7 @@ pub struct Summary {
     kinds: Vec<RecordKind>,
     ratings: Vec<Severity>,
     /// By the prefix of an ID: pairs of pieces, each a suffix and an [`AbridgedRecord`].
+    /// By product: one piece for each known exploited record, which is a head with that product's rows.
     groups: BTreeMap<Vec<u8>, Vec<u8>>,
 }
 
@@ -54,6 +61,10 @@ pub(super) fn key(id: &str) -> Option<String> {
     Some(id.to_ascii_uppercase()).filter(|key| key.contains("CVE-"))
 }
 
+fn exploited_key(product: &str) -> Vec<u8> {
+    format!("{EXPLOITED_KEY}{product}").into_bytes()
+}
+
 fn split(key: &str) -> (&[u8], &[u8]) {
     key.as_bytes().split_at(key.len().saturating_sub(SUFFIX_BYTES))
 }
@@ -68,6 +79,7 @@ impl Summary {
         for part in parts {
             writer.add_part(dataset, part)?;
         }
+        writer.add_exploited(dataset)?;
 
         let bytes = encode(&writer.summary)?;
         let limit = limits::RESIDENT_SECTION_BYTES;
@@ -103,6 +115,25 @@ impl Summary {
             }
         }
         Ok(records)
+    }
+
+    /// Returns the rows of a product whose CVE is in KEV, or `None` if the summary has no such rows
+    /// for any product.
+    pub(super) fn exploited_rows(
+        &self,
+        product: &str,
+    ) -> Option<Result<Vec<Candidate>, DatasetError>> {
+        self.groups.get(EXPLOITED_KEY.as_bytes())?;
+        let group = self.groups.get(&exploited_key(product)).map_or(&[][..], Vec::as_slice);
+
+        Some(Pieces(group).try_fold(Vec::new(), |mut rows, head| {
+            let head = Head::read(head?)?;
+            let record = Arc::new(head.vulnerability()?);
+            let candidate = |affected| Candidate { vulnerability: Arc::clone(&record), affected };
+
+            rows.extend(head.affected()?.into_iter().map(candidate));
+            Ok(rows)
+        }))
     }
 
     fn expand(&self, key: &str, abridged: AbridgedRecord) -> Option<(&Part, Advisory)> {
@@ -156,6 +187,34 @@ impl Writer {
         // As in the part's own segment.
         let part = Part { first_block: 0, input_digest: String::new(), ..part.clone() };
         self.summary.parts.push(part);
+        Ok(())
+    }
+
+    fn add_exploited(&mut self, dataset: &Dataset) -> Result<(), BuildError> {
+        // A scan can add a feed that the copy lacks, and must then read its rows.
+        let has_feed = |name| dataset.parts().iter().any(|part| part.driver == name);
+        let is_complete = dataset.coverage(&Scope::Cpe).is_some() && has_feed("nvd-overrides");
+        if !is_complete || !has_feed("kev") {
+            return Ok(());
+        }
+
+        let mut products = BTreeSet::new();
+        for cve in dataset.kev_entries().keys() {
+            let rows = dataset.records(cve, false)?.into_iter().flat_map(|record| record.affected);
+            products.extend(rows.filter(|row| row.scope == Scope::Cpe).map(|row| row.package));
+        }
+
+        self.summary.groups.insert(exploited_key(""), Vec::new());
+        for product in products {
+            let rows = dataset.only_exploited(&dataset.joined(&Scope::Cpe, &product, false)?);
+            let group = self.summary.groups.entry(exploited_key(&product)).or_default();
+
+            for of_record in rows.chunk_by(|a, b| Arc::ptr_eq(&a.vulnerability, &b.vulnerability)) {
+                let rows = of_record.iter().map(|row| &row.affected);
+                let head = encode_head(&of_record[0].vulnerability, rows);
+                push_piece(group, &head.map_err(|error| BuildError::Encode(error.to_string()))?);
+            }
+        }
         Ok(())
     }
 

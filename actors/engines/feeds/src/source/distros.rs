@@ -167,7 +167,7 @@ pub(super) const UBUNTU: Source = Source {
     is_redistributable: true,
     base_url: "https://security-metadata.canonical.com",
     documents: Documents::Listed(&[
-        archive("osv/osv-all.tar.xz", None, Some("osv")),
+        archive(super::UBUNTU_RECORDS, None, Some("osv")),
         archive("vex/vex-all.tar.xz", None, Some("vex")),
     ]),
     format: Format::Ubuntu,

@@ -113,6 +113,15 @@ impl Source {
         documents
     }
 
+    /// Returns the variant with unfixed vulnerabilities that a mirror lacks, if a document was read
+    /// from `location` without them.
+    #[must_use]
+    pub fn omitted_variant(&self, document: &str, location: &str) -> Option<String> {
+        let fuller = self.fuller_documents(document).into_iter().next()?;
+        let is_best = location.contains("-affected.xml") || location.starts_with(self.base_url);
+        (!is_best).then_some(fuller)
+    }
+
     /// Returns the major release in the name of a document.
     pub(super) fn major_of<'a>(&self, document: &'a str) -> Option<&'a str> {
         self.series().find_map(|series| document.strip_prefix(series.prefix)?.split('.').next())

@@ -75,6 +75,21 @@ impl Source {
         adds_findings && self.is_used_for(document, scope)
     }
 
+    /// Returns true if other feeds give a result without this one, which would then lack findings or
+    /// gaps. The absence of any other feed shows as a scope without data.
+    #[must_use]
+    pub const fn completes_other_feeds(&self) -> bool {
+        matches!(
+            self.format,
+            Format::Nvd
+                | Format::NvdOverrides
+                | Format::Kev
+                | Format::EndOfLife
+                | Format::RedHatVex
+                | Format::DebianTracker
+        )
+    }
+
     /// Returns true if the upstream always has the document, although a mirror may omit it.
     /// A 404 from the upstream is then a failure.
     #[must_use]

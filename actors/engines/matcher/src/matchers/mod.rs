@@ -18,8 +18,9 @@ mod rust;
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, HashSet};
+use std::sync::Arc;
 
-use kedge_artifact::advisory::{AdvisorySource, Level, Scope, Vulnerability};
+use kedge_artifact::advisory::{AdvisorySource, Candidate, Level, Scope, SourceError};
 use kedge_artifact::finding::MatchRule;
 use kedge_artifact::package::{Family, Package, PackageId, PackageKind};
 use kedge_artifact::problem::{Problem, ProblemSeverity};
@@ -178,9 +179,15 @@ impl Lookup<'_> {
         self.scope.is_short(&self.name)
     }
 
-    /// Returns false if the role excludes the record.
-    pub(crate) fn uses(&self, record: &Vulnerability, source: &dyn AdvisorySource) -> bool {
-        self.role != Role::Exploited || source.kev(&record.id).is_some()
+    /// Returns the rows that the role uses.
+    pub(crate) fn rows(
+        &self,
+        source: &dyn AdvisorySource,
+    ) -> Result<Arc<[Candidate]>, SourceError> {
+        match self.role {
+            Role::Exploited => source.exploited_rows(&self.name),
+            Role::Base | Role::Disclosure | Role::Channel => source.rows(self.scope, &self.name),
+        }
     }
 }
 
