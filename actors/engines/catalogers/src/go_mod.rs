@@ -1,10 +1,11 @@
 //! `go.mod`: the main module's requirements after applying `replace` and `exclude`. Since Go 1.17
-//! the file lists every module in the build. Of `go.work`, only the replacements are read.
+//! the file lists every module in the build. A `go.work` adds the modules that replace its members'
+//! requirements. A member's own versions stay, because it can also be built alone.
 //!
 //! Format: go.dev/ref/mod, "go.mod files".
 
 use super::listing::{self, ListedPackage, Listing, json, limits::TEXT_BYTES_MAX};
-use super::places::file_name;
+use super::places::{file_name, joined};
 use super::{CatalogResult, Cataloger, CatalogerInput, Reads, Want};
 use kedge_artifact::go::GoCode;
 use kedge_artifact::package::{Package, PackageDetails, PackageKind};
@@ -17,7 +18,7 @@ pub(super) const CATALOGER: Cataloger = Cataloger {
     name: "go-mod",
     about: "required Go modules: go.mod, go.work",
     reads: Reads::Declared,
-    version: 3,
+    version: 4,
     endings: &["go.mod", "go.work"],
     wants,
     catalog,
@@ -41,6 +42,8 @@ struct Directives<'a> {
     /// Keyed by path and version; an empty version matches all. A directory replacement has no
     /// version.
     replace: HashMap<(&'a str, &'a str), (&'a str, &'a str)>,
+    /// The directories of a workspace's members.
+    members: Vec<&'a str>,
     module: bool,
     /// The minor version in the `go` directive.
     go_minor: Option<u32>,
@@ -49,19 +52,34 @@ struct Directives<'a> {
 }
 
 fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
-    let content = json::text(file.bytes);
-    let directives = directives(&content);
-    if file_name(file.path) == "go.work" {
-        return replacements(file.path, &directives);
-    }
+    catalog_all(&[file]).pop().unwrap_or_default()
+}
+
+/// Reads the modules and the workspaces of a tree.
+pub(super) fn catalog_all(files: &[CatalogerInput<'_>]) -> Vec<CatalogResult> {
+    let contents: Vec<_> = files.iter().map(|file| json::text(file.bytes)).collect();
+    let parsed =
+        files.iter().zip(&contents).map(|(file, content)| (file.path, directives(content)));
+    let all: HashMap<&str, Directives<'_>> = parsed.collect();
+
+    let catalog = |file: &CatalogerInput<'_>| {
+        if file_name(file.path) == "go.work" {
+            workspace(file.path, &all)
+        } else {
+            module(file.path, &all[file.path])
+        }
+    };
+    files.iter().map(catalog).collect()
+}
+
+fn module(path: &str, directives: &Directives<'_>) -> CatalogResult {
     if !directives.module {
-        return listing::malformed(file.path, "go_mod_malformed", "missing 'module' directive");
+        return listing::malformed(path, "go_mod_malformed", "missing 'module' directive");
     }
-    let mut lock = Listing::of(file.path);
-    if let Some(line) = directives.odd {
-        lock.degraded("go_mod_line_malformed", format_args!("cannot parse line {line:?}"));
-    }
-    if directives.go_minor.is_some_and(|minor| minor < COMPLETE_SINCE)
+    let mut lock = listing(path, directives);
+
+    // Go assumes 1.16 for a file without a version.
+    if directives.go_minor.is_none_or(|minor| minor < COMPLETE_SINCE)
         && !directives.require.is_empty()
     {
         let what = "the file is for a Go version before 1.17, so it may omit indirect dependencies; run \
@@ -77,9 +95,7 @@ fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
             continue;
         }
         let is_direct = !directives.indirect.contains(path);
-        let replaced = directives.replace.get(&(*path, *version));
-        let replaced = replaced.or_else(|| directives.replace.get(&(*path, "")));
-        let (path, version) = replaced.copied().unwrap_or((path, version));
+        let (path, version) = directives.replacement(path, version).unwrap_or((path, version));
         if version.is_empty() {
             // A local directory is the project's own code.
             if !path.starts_with(['.', '/']) {
@@ -103,14 +119,37 @@ fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
 }
 
 /// Lists the modules that a workspace builds instead of those that its members require.
-fn replacements(path: &str, directives: &Directives<'_>) -> CatalogResult {
-    let modules: BTreeSet<_> = directives.replace.values().collect();
+fn workspace(path: &str, all: &HashMap<&str, Directives<'_>>) -> CatalogResult {
+    let own = &all[path];
+    let member = |directory| all.get(joined(path, &format!("{directory}/go.mod"))?.as_str());
+    let members: Vec<_> = own.members.iter().filter_map(member).collect();
 
-    let mut lock = Listing::of(path);
+    // A member's replacements apply to all members, unless the workspace overrides them.
+    let replacing: Vec<_> = [own]
+        .into_iter()
+        .chain(members.iter().copied())
+        .filter(|it| !it.replace.is_empty())
+        .collect();
+    let required: BTreeSet<_> = members.iter().flat_map(|member| &member.require).collect();
+    let modules: BTreeSet<_> = required
+        .into_iter()
+        .filter_map(|(path, version)| replacing.iter().find_map(|it| it.replacement(path, version)))
+        .collect();
+
+    let mut lock = listing(path, own);
     for package in modules.into_iter().filter_map(|(path, version)| listed(path, version)) {
         lock.put(package);
     }
     lock.finish()
+}
+
+/// Starts the list of a file, with a gap for a line that was not understood.
+fn listing(path: &str, directives: &Directives<'_>) -> Listing {
+    let mut lock = Listing::of(path);
+    if let Some(line) = directives.odd {
+        lock.degraded("go_mod_line_malformed", format_args!("cannot parse line {line:?}"));
+    }
+    lock
 }
 
 fn directives(content: &str) -> Directives<'_> {
@@ -119,6 +158,11 @@ fn directives(content: &str) -> Directives<'_> {
     for line in content.lines() {
         let (line, comment) = line.split_once("//").unwrap_or((line, ""));
         let line = line.trim();
+        if let Some(verb) = line.strip_suffix('(').filter(|_| block.is_none()) {
+            block = Some(verb.trim_end());
+            continue;
+        }
+
         let mut words = line.split_ascii_whitespace().map(unquoted);
         let verb = match block {
             _ if line.is_empty() => continue,
@@ -130,10 +174,6 @@ fn directives(content: &str) -> Directives<'_> {
             None => words.next().unwrap_or_default(),
         };
         let rest: Vec<&str> = words.take(6).collect();
-        if block.is_none() && rest == ["("] {
-            block = Some(verb);
-            continue;
-        }
         if verb == "require" && comment.split(';').next().map(str::trim) == Some("indirect") {
             found.indirect.extend(rest.first());
         }
@@ -150,6 +190,10 @@ fn unquoted(word: &str) -> &str {
 }
 
 impl<'a> Directives<'a> {
+    fn replacement(&self, path: &'a str, version: &'a str) -> Option<(&'a str, &'a str)> {
+        self.replace.get(&(path, version)).or_else(|| self.replace.get(&(path, ""))).copied()
+    }
+
     /// Applies one directive. Returns false if it is malformed.
     fn take(&mut self, verb: &str, rest: &[&'a str]) -> bool {
         match (verb, rest) {
@@ -157,6 +201,7 @@ impl<'a> Directives<'a> {
             ("go", [version]) => {
                 self.go_minor = version.split('.').nth(1).and_then(|it| it.parse().ok())
             }
+            ("use", [directory]) => self.members.push(directory),
             ("require", [path, version]) => self.require.push((path, version)),
             ("exclude", [path, version]) => {
                 self.exclude.insert((path, version));
@@ -173,8 +218,8 @@ impl<'a> Directives<'a> {
             ("replace", [path, version, "=>", new, at]) => {
                 self.replace.insert((path, version), (new, at));
             }
-            ("require" | "exclude" | "replace" | "module", _) => return false,
-            // `use`, `toolchain`, `retract`, `tool`, `godebug`, `ignore` and future directives add
+            ("require" | "exclude" | "replace" | "module" | "use", _) => return false,
+            // `toolchain`, `retract`, `tool`, `godebug`, `ignore` and future directives add
             // no module to the build.
             _ => return verb.bytes().all(|byte| byte.is_ascii_lowercase()),
         }
@@ -232,15 +277,30 @@ mod tests {
         survives(bytes, read);
     }
 
+    fn read_workspace(work: &str, sibling: &str) -> CatalogResult {
+        let app = "module app\ngo 1.25\nrequire(\na.org/b v2.0.0\na.org/c v2.0.0\n)";
+        let work = format!("go 1.25\nuse (\n./app\n./lib\n)\n{work}");
+        let sibling = format!("module lib\n{sibling}");
+
+        let files = [("go.work", work.as_str()), ("app/go.mod", app), ("lib/go.mod", &sibling)];
+        let files = files.map(|(path, text)| CatalogerInput { path, bytes: text.as_bytes() });
+        catalog_all(&files).remove(0)
+    }
+
     #[test]
-    fn a_workspace_adds_its_replacements() {
-        let bytes =
-            b"go 1.25\nuse ./app\nreplace a.org/b => a.org/b v1.0.0\nreplace a.org/c => ../c\n";
+    fn a_workspace_adds_the_replacements_of_required_modules() {
+        let work = "replace a.org/b => a.org/b v1.0.0\nreplace a.org/unused => a.org/unused v1.0.0";
+        let sibling = "replace a.org/b => a.org/b v0.1.0\nreplace a.org/c => a.org/fork v1.0.0";
 
-        let found = catalog(CatalogerInput { path: "go.work", bytes });
+        let found = read_workspace(work, sibling);
 
-        assert_eq!(purls(&found), ["pkg:golang/a.org/b@v1.0.0"]);
+        assert_eq!(purls(&found), ["pkg:golang/a.org/b@v1.0.0", "pkg:golang/a.org/fork@v1.0.0"]);
         assert_eq!(codes(&found), [""; 0]);
+    }
+
+    #[test]
+    fn a_workspace_with_a_merge_conflict_has_a_gap() {
+        assert_eq!(codes(&read_workspace("<<<<<<< HEAD", "")), ["go_mod_line_malformed"]);
     }
 
     #[test]
@@ -249,6 +309,7 @@ mod tests {
             codes(&read(b"module x\ngo 1.16\nrequire a.org/b v1.0.0")),
             ["go_mod_incomplete"]
         );
+        assert_eq!(codes(&read(b"module x\nrequire a.org/b v1.0.0")), ["go_mod_incomplete"]);
         assert_eq!(codes(&read(b"module x\ngo 1.17\nrequire a.org/b v1.0.0")), [""; 0]);
         assert_eq!(codes(&read(b"module x\ngo 1.16")), [""; 0]);
     }
@@ -258,7 +319,7 @@ mod tests {
         for text in ["", "require a v1", "\0", "module"] {
             assert_eq!(codes(&read(text.as_bytes())), ["go_mod_malformed"], "{text}");
         }
-        let text = "module x\nrequire (\n a\n b v1 2\n)\nrequire ../c v1\nrequire d 1.0\n";
+        let text = "module x\ngo 1.25\nrequire (\n a\n b v1 2\n)\nrequire ../c v1\nrequire d 1.0\n";
         let found = read(text.as_bytes());
         assert_eq!(codes(&found), ["go_mod_line_malformed"; 3]);
         assert_eq!(found.packages, []);

@@ -465,7 +465,7 @@ pub struct Group {
     pub includes: fn(file: CatalogerInput<'_>) -> Vec<String>,
 }
 
-pub const GROUPS: [Group; 5] = [
+pub const GROUPS: [Group; 6] = [
     Group {
         name: java::pom::CATALOGER.name,
         catalog_all: java::pom::catalog_all,
@@ -490,6 +490,11 @@ pub const GROUPS: [Group; 5] = [
         name: python::requirements::CATALOGER.name,
         catalog_all: |files, _| python::includes::catalog_all(files),
         includes: python::includes::includes,
+    },
+    Group {
+        name: go_mod::CATALOGER.name,
+        catalog_all: |files, _| go_mod::catalog_all(files),
+        includes: |_| Vec::new(),
     },
 ];
 

@@ -221,6 +221,13 @@ impl<'a> Squash<'a> {
             if is_installed || !(entry.kind == FileKind::File && entry.size > 0 || is_lock_link) {
                 return None;
             }
+
+            // The members of a Go workspace list its vendored modules.
+            let root = visible.path.strip_suffix("vendor/modules.txt");
+            if root.is_some_and(|root| self.stack.find(&format!("{root}go.work")).is_some()) {
+                return None;
+            }
+
             let place = self.stack.open(&visible.path).map_or(visible.place, |file| file.place);
             let selected = self.catalogers.select(&visible.path, 0o644, entry.size);
             Some(Item {

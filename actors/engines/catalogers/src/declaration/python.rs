@@ -149,7 +149,7 @@ fn require_table(
 }
 
 /// Parses a PEP 508 requirement without its marker: `requests[socks] >=2.28`.
-fn parse(text: &str) -> Option<Requirement> {
+pub(crate) fn parse(text: &str) -> Option<Requirement> {
     let name = requirement_name(text)?;
     let is_name = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);
     let rest = text.trim_start().trim_start_matches(is_name).trim_start();

@@ -1,17 +1,20 @@
 //! Requirements files that refer to each other with `-r` and `-c`.
 //!
 //! Source: pip's documentation, "Referring to other requirements files" and "Constraints Files". A path
-//! is relative to the file that contains it. A constraint selects a version and installs nothing.
+//! is relative to the file that contains it. A constraint selects a version and installs nothing, but
+//! `-r` in a constraints file does install.
 
 use super::names::{pinned_requirement, requirement_name};
 use super::requirements::{has_own_name, logical_lines, requirement};
 use super::{annotations, handwritten};
+use crate::declaration::python::parse;
 use crate::development::is_development_file_name;
+use crate::evidence::test_directory;
 use crate::fingerprint::Inputs;
 use crate::listing::Listing;
 use crate::places::{file_name, joined};
 use crate::{CatalogResult, CatalogerInput};
-use kedge_artifact::package::Package;
+use kedge_artifact::package::{Package, PackageKind};
 use std::collections::{HashMap, HashSet};
 
 /// Maximum files reachable from one requirements file. Real projects have fewer than 20.
@@ -46,6 +49,9 @@ struct Usage {
     is_needed_to_run: bool,
     /// The constraints files that apply to this file.
     constraints: Vec<usize>,
+    /// The files in test directories that this file installs. It lists their requirements, which
+    /// would otherwise count as test data.
+    adopted: Vec<usize>,
 }
 
 struct Files<'a> {
@@ -70,9 +76,8 @@ impl Files<'_> {
         let mut usages = vec![Usage::default(); self.files.len()];
         for (root, file) in self.files.iter().enumerate().filter(|(_, it)| has_own_name(it.path)) {
             let (mut reached, mut next) = (vec![(root, false)], 0);
-            while let Some(&(from, is_constraint)) = reached.get(next) {
-                for &(to, by_constraint) in &edges[from] {
-                    let step = (to, is_constraint || by_constraint);
+            while let Some(&(from, _)) = reached.get(next) {
+                for &step in &edges[from] {
                     if reached.len() <= INCLUDES_MAX && !reached.contains(&step) {
                         reached.push(step);
                     }
@@ -81,6 +86,12 @@ impl Files<'_> {
             }
             let (constraints, installed): (Vec<_>, Vec<_>) = reached.iter().partition(|it| it.1);
             for &(index, _) in installed {
+                if test_directory(file.path).is_none()
+                    && test_directory(self.files[index].path).is_some()
+                {
+                    usages[root].adopted.push(index);
+                }
+
                 let usage = &mut usages[index];
                 usage.is_installed = true;
                 usage.is_needed_to_run |= !is_development_file_name(file_name(file.path));
@@ -100,19 +111,39 @@ impl Files<'_> {
         let usage = &usages[index];
         let mut listing = Listing::of(self.files[index].path);
         let development = !usage.is_needed_to_run;
-        for line in &self.lines[index] {
+        let neighbors = self.neighbors(index, usages);
+
+        // An adopted file reports its own missing includes.
+        let adopted = usage.adopted.iter().flat_map(|it| &self.lines[*it]);
+        for line in self.lines[index].iter().chain(adopted.filter(|line| reference(line).is_none()))
+        {
             if let Some(reference) = reference(line) {
                 if !reference.is_constraint && self.target(index, &reference).is_none() {
                     listing.missing_include(reference.written, development);
                 }
                 continue;
             }
-            let name = requirement_name(line).filter(|_| pinned_requirement(line).is_none());
-            let constraint =
-                name.and_then(|name| usage.constraints.iter().find_map(|it| pins[*it].get(&name)));
-            match constraint {
-                Some(package) => listing.put(Package { development, ..package.clone() }),
-                None => requirement(&mut listing, line, development),
+
+            let wanted = line.split(';').next().filter(|_| pinned_requirement(line).is_none());
+            let Some(wanted) = wanted.and_then(parse) else {
+                requirement(&mut listing, line, development);
+                continue;
+            };
+
+            let pin = |file: &usize| pins[*file].get(&wanted.name);
+            let is_allowed = |it: &&Package| wanted.allows(PackageKind::Python, &it.version);
+            let beside =
+                neighbors.iter().flat_map(|it| [it].into_iter().chain(&usages[*it].constraints));
+            let beside: Vec<&Package> = beside.filter_map(pin).collect();
+
+            if let Some(package) = usage.constraints.iter().filter_map(pin).find(is_allowed) {
+                listing.put(Package { development, ..package.clone() });
+            } else if beside.is_empty() || beside.iter().any(is_allowed) {
+                requirement(&mut listing, line, development);
+            } else {
+                // With its range, the name matches no pin, so none can stand in for this requirement.
+                let shown = format!("{}{}", wanted.name, wanted.range);
+                listing.without_version_of(PackageKind::Python, &shown, development);
             }
         }
 
@@ -125,23 +156,21 @@ impl Files<'_> {
         }
 
         let mut found = CatalogResult { fingerprint: inputs.sorted().finish(), ..listing.finish() };
-        let listed = self.names_beside(index, usages);
+        let lines = neighbors.iter().flat_map(|other| &self.lines[*other]);
+        let listed: HashSet<String> = lines.filter_map(|line| requirement_name(line)).collect();
         found.problems.extend(handwritten::gap(self.files[index].path, &found.packages, &listed));
         found
     }
 
-    /// Returns the distributions that the files in the directory of file `index` install at run time.
-    fn names_beside(&self, index: usize, usages: &[Usage]) -> HashSet<String> {
+    /// Returns the files in the directory of file `index` that are installed at run time.
+    fn neighbors(&self, index: usize, usages: &[Usage]) -> Vec<usize> {
         let directory = |path: &str| path[..path.len() - file_name(path).len()].to_owned();
         let own = directory(self.files[index].path);
 
         let neighbors = (0..self.files.len()).filter(|other| {
             usages[*other].is_needed_to_run && directory(self.files[*other].path) == own
         });
-        neighbors
-            .flat_map(|other| &self.lines[other])
-            .filter_map(|line| requirement_name(line))
-            .collect()
+        neighbors.collect()
     }
 }
 
@@ -153,16 +182,44 @@ pub(crate) fn catalog_all(files: &[CatalogerInput<'_>]) -> Vec<CatalogResult> {
         by_path: files.iter().enumerate().map(|(index, file)| (file.path, index)).collect(),
     };
     let usages = all.usages();
-    let mut pins = vec![HashMap::new(); files.len()];
-    for &index in usages.iter().flat_map(|usage| &usage.constraints) {
-        if pins[index].is_empty() {
-            let packages = all.lines[index].iter().filter_map(|line| pinned_requirement(line));
-            pins[index] = packages.map(|package| (package.name.clone(), package)).collect();
-        }
-    }
+    let pins_of = |lines: &Vec<String>| {
+        let packages = lines.iter().filter_map(|line| pinned_requirement(line));
+        packages.map(|package| (package.name.clone(), package)).collect()
+    };
+    let pins: Vec<HashMap<String, Package>> = all.lines.iter().map(pins_of).collect();
+
     let found = usages.iter().enumerate().map(|(index, usage)| match usage.is_installed {
         true => all.catalog(index, &usages, &pins),
         false => CatalogResult::default(),
     });
     found.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::listing::testing::{codes, purls};
+
+    fn read(files: &[(&str, &str)]) -> Vec<CatalogResult> {
+        let files =
+            files.iter().map(|(path, text)| CatalogerInput { path, bytes: text.as_bytes() });
+        catalog_all(&files.collect::<Vec<_>>())
+    }
+
+    #[test]
+    fn a_constraint_outside_the_range_of_a_requirement_gives_it_no_version() {
+        let constraint = ("c.txt", "PyYAML==6.0; python_version<'3'");
+
+        let found = read(&[("requirements.txt", "-c c.txt\npyyaml<5.4"), constraint]);
+
+        assert_eq!(found[0].packages, []);
+        assert_eq!(codes(&found[0]), ["version_not_exact"]);
+    }
+
+    #[test]
+    fn a_requirements_file_that_a_constraints_file_includes_is_installed() {
+        let files = [("requirements.txt", "-c c.txt"), ("c.txt", "-r b.txt"), ("b.txt", "a==1")];
+
+        assert_eq!(purls(&read(&files)[2]), ["pkg:pypi/a@1"]);
+    }
 }

@@ -15,7 +15,7 @@ pub(crate) const CATALOGER: Cataloger = Cataloger {
     name: "python-requirements",
     about: "Python distributions pinned for pip: requirements*.txt, requirements*.lock, requirements/*.txt",
     reads: Reads::Declared,
-    version: 7,
+    version: 8,
     endings: &[".txt", ".lock", ".pip", ".frozen"],
     wants,
     catalog,

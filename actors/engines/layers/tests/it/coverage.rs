@@ -790,3 +790,32 @@ fn foreign_layers_and_the_dotnet_framework_are_gaps() {
         ["os_not_supported /Files/Windows/Microsoft.NET/Framework", "os_not_supported windows",]
     );
 }
+
+#[test]
+fn a_pin_outside_the_range_of_a_requirement_does_not_stand_in_for_it() {
+    for (range, expected) in [("<5.4", &["version_not_exact /requirements.txt"][..]), (">5.4", &[])]
+    {
+        let neighbor = [
+            ("requirements.txt", &*format!("pyyaml{range}")),
+            ("requirements-a.txt", "pyyaml==6.0"),
+        ];
+        assert_eq!(gaps(&project(&neighbor)), expected, "{range}");
+    }
+}
+
+#[test]
+fn requirements_that_are_included_from_tests_ship() {
+    let root = ("requirements.txt", "-r tests/requirements.txt");
+    let included = ("tests/requirements.txt", "pyyaml==5.3.1");
+
+    assert_eq!(packages(&project(&[root, included])), "pyyaml 5.3.1");
+}
+
+#[test]
+fn the_vendored_modules_of_a_go_workspace_are_no_gap() {
+    let vendored = ("vendor/modules.txt", "## workspace\n# a.org/b v1.0.0");
+    let member = ("app/go.mod", "module app\ngo 1.25\nrequire a.org/b v1.0.0");
+
+    assert_eq!(gaps(&project(&[vendored, member])).len(), 1);
+    assert_eq!(gaps(&project(&[vendored, member, ("go.work", "use ./app")])), NONE);
+}
