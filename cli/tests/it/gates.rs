@@ -312,8 +312,73 @@ async fn the_tag_of_an_imported_image_is_resolved_once_the_image_is_pushed() {
     site.registry.deny(false);
 
     site.registry.push("web", "1", &clean);
+    site.expect(&format!("image check {tag} --gate"), 0);
+
     site.registry.push("web", "1", &vulnerable);
+    let moved = site.expect(&format!("image check {tag} --gate -o json"), 1).json();
+    assert_eq!(moved["evaluations"][0]["kedge_not_checked"][0]["code"], "tag_not_resolved");
+    site.expect(&format!("image check {tag}@{} --gate", clean.manifest.digest), 0);
+
+    site.expect(&format!("image add {tag} --wait"), 0);
     site.expect(&format!("image check {tag} --gate"), 2);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_imported_build_that_has_another_tag_in_the_registry_is_checked() {
+    let site = Site::start().await;
+    let tag = site.registry.push("web", "main", &layers("nothing").build());
+    let build = site.registry.push("web", "build", &layers("acme-parse").build());
+
+    site.expect(&format!("image add {tag} --from registry:{build}"), 0);
+
+    site.expect(&format!("image check {tag} --gate"), 2);
+    site.expect(&format!("image vuln {tag} --fail-on high"), 2);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_digest_of_an_index_has_the_verdict_of_its_worst_platform() {
+    let site = Site::start().await;
+
+    for (part, status, code) in [("acme-parse", "fail", 2), ("nothing", "pass", 0)] {
+        let images = [layers("nothing"), layers(part).architecture("arm64")];
+        let [amd, arm] = images.map(|image| image.label("for", part).build());
+        site.registry.push(part, "amd", &amd);
+        site.registry.push(part, "arm", &arm);
+        let (tag, digest) = site.registry.push_index(part, "1", &[&amd, &arm]);
+        let path = format!("/v2/images/{digest}/check?tag={tag}");
+        let check = async || site.node.admin.get(&path).await.ok()["evaluations"][0].take();
+
+        site.expect(&format!("image add {tag} --platform amd64 --wait"), 0);
+        let partial = check().await;
+        assert_eq!(partial["status"], "fail");
+        assert_eq!(partial["kedge_not_checked"][0]["code"], "platform_not_checked");
+
+        site.expect(&format!("image add {tag} --platform all --wait"), 0);
+        assert_eq!(check().await["status"], status);
+        site.expect(&format!("image check {}@{digest} --gate", tag.trim_end_matches(":1")), code);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_platform_is_not_compared_with_another_platform_of_the_baseline() {
+    let site = Site::start().await;
+    let push = |version: &str, arm_part: &str| {
+        let images = [layers("acme-parse"), layers(arm_part).architecture("arm64")];
+        let [amd, arm] = images.map(|image| image.label("version", version).build());
+        site.registry.push("web", "amd", &amd);
+        site.registry.push("web", "arm", &arm);
+
+        let (tag, _) = site.registry.push_index("web", version, &[&amd, &arm]);
+        site.expect(&format!("image add {tag} --platform amd64 --wait"), 0);
+        tag
+    };
+    let old = push("1", "nothing");
+    let gate = format!("image check {} --gate --baseline {old}", push("2", "acme-parse"));
+
+    assert!(site.expect(&gate, 1).stderr.contains("platform_not_checked"));
+
+    site.expect(&format!("image add {old} --platform all --wait"), 0);
+    site.expect(&gate, 2);
 }
 
 #[tokio::test(flavor = "multi_thread")]

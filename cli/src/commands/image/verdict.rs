@@ -14,7 +14,7 @@ use crate::exit::{Exit, Failure};
 use crate::gate::{self, AllowedGaps};
 use crate::not_checked::{from_api_or_unknown, repeats_gap};
 use crate::output::list::{Column, ListOutput, column, whole, wide, wraps};
-use crate::output::table::plain;
+use crate::output::table::{Cell, plain};
 use crate::text;
 use clap::Args;
 use kedge_api::anchore::checks::{
@@ -22,7 +22,9 @@ use kedge_api::anchore::checks::{
     PolicyEvaluationFinding, PolicyEvaluationProblem, PolicyEvaluationResult, PolicyStatus,
 };
 use kedge_api::anchore::images::AnchoreImage;
-use kedge_api::kedge::findings::{Finding, FindingsQuery, GetImageFindings, ImageFindings};
+use kedge_api::kedge::findings::{
+    Finding, FindingsQuery, GetImageFindings, ImageFindings, convert,
+};
 use kedge_api::kedge::fix_plan::{FixPlanQuery, GetImageFixPlan};
 use kedge_artifact::finding_identity::FindingIdentity;
 use kedge_artifact::not_checked::NotChecked;
@@ -138,20 +140,23 @@ pub(crate) async fn run(session: &Session, args: CheckArgs) -> Result<Exit, Fail
         // Another image of the tag may have been added under another name.
         let has_tag = subject.image.image_detail.iter().any(|it| it.full_tag == query.tag);
         let is_foreign = subject.image.image_digest != stored_digest && !has_tag;
+        let digest = subject.image.image_digest.to_string();
         let query = CheckQuery {
+            tag: query.tag.replace(&stored_digest.to_string(), &digest),
             interactive: query.interactive.or(is_foreign.then_some(true)),
             ..query.clone()
         };
-        all.push(check_subject(session, &client, subject, query, args.baseline.as_deref()).await?);
+
+        let mut checked =
+            check_subject(session, &client, subject, query, args.baseline.as_deref()).await?;
+        add_gaps(&mut checked.evaluation, &tag_gaps);
+        all.push(checked);
     }
     drop(stage);
 
     let mut assets = Vec::new();
     for checked in &all {
-        assets.push(evidence(
-            checked.status,
-            [gaps(latest(&checked.evaluation)?), tag_gaps.clone()].concat(),
-        ));
+        assets.push(evidence(checked.status, gaps(latest(&checked.evaluation)?)));
     }
 
     // The first of the worst results is shown.
@@ -183,19 +188,34 @@ async fn check_subject(
     query: CheckQuery,
     baseline: Option<&str>,
 ) -> Result<Checked, Failure> {
-    let evaluation = check(client, &subject.image, query.clone()).await?;
+    let mut evaluation = check(client, &subject.image, query.clone()).await?;
     let result = latest(&evaluation)?;
-
-    let (status, comparison) = match baseline {
-        Some(name) => {
-            let (earlier, before) =
-                check_baseline(session, client, name, &subject.platform, query).await?;
-            let comparison = compare(client, &subject.image, result, &earlier, &before).await?;
-            (comparison.status, comparison_lines(&comparison))
-        }
-        None => (result.status, Vec::new()),
+    let Some(name) = baseline else {
+        let status = result.status;
+        return Ok(Checked { subject, evaluation, status, comparison: Vec::new() });
     };
+
+    // The baseline is evaluated under the image's tag, so that the same rules and exceptions apply.
+    let (earlier, baseline_gaps) = find_baseline(session, client, name, &subject.platform).await?;
+    let query =
+        CheckQuery { tag: evaluation.evaluated_tag.clone(), interactive: Some(true), ..query };
+    let before = check(client, &earlier, query).await?;
+
+    let comparison = compare(client, &subject.image, result, &earlier, latest(&before)?).await?;
+    let status = comparison.status;
+    let comparison = comparison_lines(&comparison);
+
+    if result.status == PolicyStatus::Fail {
+        add_gaps(&mut evaluation, &baseline_gaps);
+    }
     Ok(Checked { subject, evaluation, status, comparison })
+}
+
+/// Adds gaps that the node does not know of, so that every output format shows them.
+fn add_gaps(evaluation: &mut PolicyEvaluation, added: &[NotChecked]) {
+    if let Some(result) = evaluation.evaluations.first_mut().filter(|_| !added.is_empty()) {
+        result.kedge_not_checked = Some(convert::not_checked(&[&gaps(result), added].concat()));
+    }
 }
 
 async fn report(
@@ -238,27 +258,26 @@ async fn report(
     Ok(())
 }
 
-/// Evaluates the baseline under the image's tag, so that the same rules and exceptions apply.
-async fn check_baseline(
+/// Returns the baseline's image for a platform. If the account has none, returns the image that `name`
+/// selects, with a gap if the right one may exist.
+async fn find_baseline(
     session: &Session,
     client: &Client,
     name: &str,
     platform: &str,
-    query: CheckQuery,
-) -> Result<(AnchoreImage, PolicyEvaluationResult), Failure> {
-    let (mut image, _) = find_named(session, client, name).await?;
-
-    // Each platform is compared with the baseline's image for that platform, if the account has one.
-    if !platform.is_empty() {
-        let index = image.parent_digest.to_string();
-        let siblings = GatedImages::resolve(session, client, &index, image.clone()).await?.images;
-        image =
-            siblings.into_iter().find(|it| it.platform == platform).map_or(image, |it| it.image);
+) -> Result<(AnchoreImage, Vec<NotChecked>), Failure> {
+    let (image, _) = find_named(session, client, name).await?;
+    if platform.is_empty() {
+        return Ok((image, Vec::new()));
     }
 
-    let query = CheckQuery { interactive: Some(true), ..query };
-    let result = latest(&check(client, &image, query).await?)?.clone();
-    Ok((image, result))
+    let index = image.parent_digest.to_string();
+    let GatedImages { images, gaps } =
+        GatedImages::resolve(session, client, &index, image.clone()).await?;
+    Ok(match images.into_iter().find(|it| it.platform == platform) {
+        Some(sibling) => (sibling.image, Vec::new()),
+        None => (image, gaps),
+    })
 }
 
 async fn compare<'a>(
@@ -461,7 +480,7 @@ fn show(
         FinalActionReason::Allowlisted => "on the list of allowed images",
         FinalActionReason::Denylisted => "on the list of denied images",
     };
-    let facts = vec![
+    let mut facts = vec![
         ("evaluation", action_cell(qualified_status(result.status, &gaps(result)))),
         ("action", action_cell(action(result.final_action))),
         ("reason", reason.into()),
@@ -471,7 +490,14 @@ fn show(
         ("digest", evaluation.image_digest.to_string().into()),
         ("evaluated", text::age(result.evaluation_time).into()),
     ];
+    facts.extend(gap_codes(&gaps(result)));
     output.object(session.out, "PolicyEvaluation", evaluation, facts)
+}
+
+/// Returns the fact that names the gaps, for reports that lack the warnings.
+pub(crate) fn gap_codes(gaps: &[NotChecked]) -> Option<(&'static str, Cell)> {
+    let codes: Vec<&str> = gaps.iter().map(|gap| gap.code.as_str()).collect();
+    (!codes.is_empty()).then(|| ("not checked", codes.join(", ").into()))
 }
 
 /// Returns the status for people, who must not read "pass" if a gate would not pass.

@@ -1,7 +1,9 @@
 //! `source check`.
 
 use super::id;
-use crate::commands::image::verdict::{columns, evidence, qualified_status, warn_about_problems};
+use crate::commands::image::verdict::{
+    columns, evidence, gap_codes, qualified_status, warn_about_problems,
+};
 use crate::commands::scan::render::action_cell;
 use crate::commands::{fix_plan, policy};
 use crate::exit::{Exit, Failure};
@@ -62,12 +64,13 @@ async fn check(session: &Session, client: &Client, args: &CheckArgs) -> Result<E
         client.call(GetSourcePolicyCheck { source_id: source_id.clone(), query }).await?;
     let gaps = from_api(evaluation.kedge_not_checked.clone());
     let status = qualified_status(evaluation.status, &gaps);
-    let facts = vec![
+    let mut facts = vec![
         ("evaluation", action_cell(status)),
         ("findings", evaluation.number_of_findings.to_string().into()),
         ("policy", evaluation.policy.id.as_str().into()),
         ("evaluated", text::age(evaluation.evaluation_time).into()),
     ];
+    facts.extend(gap_codes(&gaps));
 
     if args.detail {
         let output = args.output.with_response(&evaluation)?;

@@ -10,7 +10,7 @@ mod filter;
 pub(crate) mod kedge;
 pub(crate) mod submission;
 pub(crate) mod summaries;
-mod tag_images;
+pub(crate) mod tag_images;
 mod tags;
 
 use crate::Context;

@@ -4,6 +4,7 @@
 //! contains the handler and the response conversions, which scans and sources share.
 
 pub(crate) mod anchore;
+mod platforms;
 pub(crate) mod stale_feeds;
 pub(crate) mod status;
 

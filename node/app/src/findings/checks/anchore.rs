@@ -4,6 +4,7 @@ use crate::Context;
 use crate::assets::builds;
 use crate::error::AppError;
 use crate::findings::checks;
+use crate::findings::checks::platforms::check_platforms;
 use crate::findings::checks::stale_feeds::Spared;
 use crate::findings::checks::status::fail_if_incomplete;
 use crate::findings::checks::{CheckInput, ImageEvaluations, PolicyFinding, Verdict};
@@ -177,7 +178,7 @@ async fn get_image_policy_check_by_digest(
     };
     // The reservation must last until the response is serialized.
     let memory = checks::verdict_memory(cx);
-    let mut checked = checks::check_image(cx, caller, &digest, &input, &memory).await?;
+    let mut checked = check_platforms(cx, caller, &digest, &input, &memory).await?;
     if let Some(newest) = checked.evaluations.first_mut() {
         let recorded = (input.history && newest.detail.passed).then(|| newest.clone());
         fail_if_incomplete(&mut newest.detail, kedge_allow_incomplete);
