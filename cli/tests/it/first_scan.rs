@@ -4,6 +4,7 @@ use crate::run::{Home, Run};
 use crate::stub::{Stub, StubResponse};
 use kedge_artifact::digest::Digest;
 use kedge_artifact::time::Timestamp;
+use kedge_testkit::feeds::{END_OF_LIFE, OVERRIDES};
 use serde_json::{Value, json};
 use std::fs;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -13,7 +14,7 @@ const CRITICAL: &str = "CVSS:3.1/AV:N/AC:L/PR:N/UI:N/S:U/C:H/I:H/A:H";
 const ALPINE: &str = "pkg:apk/alpine/widget@1.0-r0?distro=alpine-3.22.0";
 const UBUNTU: &str = "pkg:deb/ubuntu/widget@1.0-1?distro=ubuntu-24.04";
 
-/// Scans one package against a mirror that has only `documents` and end-of-life dates.
+/// Scans one package against a mirror that has only `documents`, end-of-life dates and overrides.
 struct Scanner {
     home: Home,
     mirror: Stub,
@@ -21,7 +22,9 @@ struct Scanner {
 
 impl Scanner {
     fn new(mut documents: Vec<StubResponse>) -> Self {
-        documents.push(("GET /endoflife.date/", 200, kedge_testkit::feeds::END_OF_LIFE.to_owned()));
+        documents.push(("GET /endoflife.date/", 200, END_OF_LIFE.to_owned()));
+        documents.push(("GET /github.com/anchore/", 200, OVERRIDES.to_owned()));
+
         let mirror = Stub::new(documents);
         let mut home = Home::new();
         home.set("KEDGE_FEEDS_MIRROR", &mirror.url);
@@ -269,6 +272,25 @@ fn an_update_for_alpine_fetches_only_the_known_exploited_records_of_nvd() {
     assert_eq!(scanner.scan(CURL, &["--fail-on-kev"]).code, 2);
     assert_eq!(scanner.scan(&CURL.replace("8.5", "9.5"), &["--fail-on-kev"]).code, 0);
     assert_eq!(scanner.requests("nvd.nist.gov"), [format!("{EXPLOITED_QUERY}0")]);
+}
+
+#[test]
+fn an_override_supplies_the_products_of_a_known_exploited_record() {
+    let record = &curl_page("CVE-2029-0001", 0, 1)["vulnerabilities"][0]["cve"];
+    let corrected = json!({"_annotation": {"cve_id": "CVE-2029-0001"}, "cve": record});
+    let bare = json!({"totalResults": 1, "vulnerabilities": [{"cve": {"id": "CVE-2029-0001"}}]});
+
+    for (status, code) in [(200, 2), (404, 1)] {
+        let overrides = ("GET /github.com/anchore/", status, corrected.to_string());
+        let documents = [alpine_with_kev(), vec![document(EXPLOITED_QUERY, &bare), overrides]];
+        let scanner = Scanner::new(documents.concat());
+        scanner.home.ok(&["db", "update", "--scope", "alpine:3.22", "--db-dir", "updated"]);
+
+        for directory in ["scanned", "updated"] {
+            let run = scanner.scan(CURL, &["--fail-on-kev", "--db-dir", directory]);
+            assert_eq!(run.code, code, "{directory}: {run:?}");
+        }
+    }
 }
 
 #[test]

@@ -2,11 +2,11 @@
 
 use crate::fixtures::{self, put};
 use crate::run::{Home, Run};
+use kedge_testkit::feeds::{END_OF_LIFE_PATH, OVERRIDES_PATH};
 use serde_json::{Value, json};
 use std::fs;
 
 const TRACKER: &str = "security-tracker.debian.org/tracker/data/json";
-const OVERRIDES: &str = "github.com/anchore/nvd-data-overrides/archive/refs/heads/main.tar.gz";
 const UBUNTU: &str = "security-metadata.canonical.com";
 const SUSE: &str = "ftp.suse.com/pub/projects/security/oval/suse.linux.enterprise.server.15";
 
@@ -109,12 +109,12 @@ fn ubuntus_statements_do_not_replace_its_records() {
 #[test]
 fn a_program_needs_the_overrides_of_nvd() {
     let nvd = "services.nvd.nist.gov/rest/json/cves/2.0";
-    let home = home(&[(nvd, "nvd.json"), (OVERRIDES, "nvd-override.json")]);
+    let home = home(&[(nvd, "nvd.json"), (OVERRIDES_PATH, "nvd-override.json")]);
     let cpe = "cpe:2.3:a:test:test_proxy:2:*:*:*:*:*:*:*";
     let component = json!({"type": "application", "name": "proxy", "version": "2", "cpe": cpe});
     assert_eq!(gate(&home, &component, &[]).code, 0);
 
-    omit(&home, OVERRIDES);
+    omit(&home, OVERRIDES_PATH);
 
     assert_gap(&home, &component, "the nvd-overrides feed has not been downloaded yet");
 }
@@ -126,7 +126,7 @@ fn an_ended_release_is_a_gap_without_the_feed_of_dates() {
     put(&home.path("mirror"), "secdb.alpinelinux.org/v3.16/main.json", main.to_string());
     let component = package("pkg:apk/alpine/zlib@2-r0?distro=alpine-3.16.0");
 
-    omit(&home, kedge_testkit::feeds::END_OF_LIFE_PATH);
+    omit(&home, END_OF_LIFE_PATH);
 
     assert_gap(&home, &component, "distro_end_of_life");
 }
@@ -140,4 +140,15 @@ fn a_new_database_of_selected_feeds_has_a_gap_for_those_that_complete_them() {
 
     assert_eq!(run.code, 1, "{run:?}");
     assert!(run.stdout.contains("the kev feed has not been downloaded yet"), "{run:?}");
+}
+
+#[test]
+fn a_new_database_of_gos_own_feed_has_a_gap_for_the_malware_records() {
+    let home = home(&[("vuln.go.dev/ID/GO-2030-0001.json", "osv/GO-2030-0001.json")]);
+    home.ok(&["db", "update", "--driver", "govulndb"]);
+
+    let run = gate(&home, &package("pkg:golang/example.org/widget@v1.0.0"), &[]);
+
+    assert_eq!(run.code, 1, "{run:?}");
+    assert!(run.stdout.contains("the malware records for Go"), "{run:?}");
 }

@@ -13,6 +13,13 @@ pub const END_OF_LIFE_PATH: &str = "endoflife.date/api/v1/products/full";
 pub const END_OF_LIFE: &str =
     r#"{"result": [{"name": "debian", "releases": [{"name": "12", "eolFrom": "2099-01-01"}]}]}"#;
 
+pub const OVERRIDES_PATH: &str =
+    "github.com/anchore/nvd-data-overrides/archive/refs/heads/main.tar.gz";
+
+/// The feed `nvd-overrides`, with a record that changes nothing. A mirror with NVD needs it.
+pub const OVERRIDES: &str =
+    r#"{"_annotation": {"cve_id": "CVE-2030-9999"}, "cve": {"configurations": []}}"#;
+
 /// Writes the mirror: Debian's tracker with three openssl issues (fixed, unfixed and fixed long
 /// ago), one PyPI advisory, KEV and end-of-life dates.
 pub fn write(mirror: &Path) {

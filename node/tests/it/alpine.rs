@@ -2,7 +2,7 @@
 
 use crate::imports::send;
 use crate::notifications::receiver;
-use kedge_testkit::feeds::{KEV_PATH, put};
+use kedge_testkit::feeds::{KEV_PATH, OVERRIDES, OVERRIDES_PATH, put};
 use kedge_testkit::node::TestNode;
 use serde_json::json;
 
@@ -25,6 +25,7 @@ async fn start() -> TestNode {
     let record = json!({"id": CVE, "configurations": [{"nodes": [{"operator": "OR", "cpeMatch": [product]}]}]});
     let page = json!({"totalResults": 1, "vulnerabilities": [{"cve": record}]});
     put(&mirror, "services.nvd.nist.gov/rest/json/cves/2.0", &page.to_string());
+    put(&mirror, OVERRIDES_PATH, OVERRIDES);
 
     node.sync_feeds().await;
     node

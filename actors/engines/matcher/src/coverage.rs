@@ -139,7 +139,8 @@ pub(crate) fn pending_supplements(
         }
     }
 
-    if context.distro.is_some_and(|distro| distro.is_alpine) && !context.uses_nvd_for_os {
+    let is_alpine = context.distro.is_some_and(|distro| distro.is_alpine);
+    if is_alpine && !context.uses_nvd_for_os {
         let effect = "known exploited vulnerabilities that Alpine has not fixed are not reported";
         if source.is_pending("kev") {
             gaps.push(gap("kev", &format!("{effect}; {MIRROR_REMEDY}")));
@@ -157,7 +158,8 @@ pub(crate) fn pending_supplements(
 
     let matched = coverage.iter().filter(|it| it.fetched.is_some());
     let scopes = matched.map(|it| Scope::of_label(&it.scope));
-    for scope in scopes.chain(context.uses_nvd_for_os.then_some(Scope::Cpe)) {
+    let uses_nvd = context.uses_nvd_for_os || is_alpine && source.enrichment().kev;
+    for scope in scopes.chain(uses_nvd.then_some(Scope::Cpe)) {
         let Some(feed) = source.pending_supplement(&scope) else { continue };
         let (effect, document) = match feed {
             "nvd-overrides" => {

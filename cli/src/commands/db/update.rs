@@ -229,7 +229,9 @@ fn options(args: &UpdateArgs, store: &LocalStore, is_new: bool) -> Result<Option
     options.scopes = (!args.scope.is_empty()).then(|| args.scope.iter().cloned().collect());
     if !args.scope.is_empty() || is_new && !args.driver.is_empty() {
         // A result that depends on a feed that was left out must have a gap.
-        let others = SOURCES.iter().filter(|source| source.completes_other_feeds());
+        let has_go = options.drivers.contains("govulndb");
+        let others =
+            SOURCES.iter().filter(|it| it.completes_other_feeds() || has_go && it.name == "osv");
         let names = others.map(|source| source.name.to_owned());
         options.deferred = names.filter(|name| !args.disable.contains(name)).collect();
     }

@@ -93,7 +93,7 @@ pub(super) fn of_query(
     if threshold.needs_kev(matches.findings.iter().map(Rating::from))
         && dataset.kev_entries().is_empty()
     {
-        let what = "CISA KEV data is missing (feed kev); download it with 'kedgectl db update'";
+        let what = "CISA KEV data is missing (feed kev); download it with 'kedgectl db update', from a mirror that has it";
         gaps.push(Problem::error(KEV_MISSING, "", what));
     }
     if threshold.is_set() {

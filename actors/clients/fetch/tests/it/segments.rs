@@ -162,7 +162,7 @@ async fn a_scan_fetches_only_what_is_needed_and_stale() {
     };
     let requested = scan(1000, distro("alpine", "3.19")).await;
     assert!(requested.contains("v3.19/main.json") && requested.contains("cisa"));
-    assert!(["v3.18", "debian", "PyPI", "nvd"].iter().all(|it| !requested.contains(it)));
+    assert!(["v3.18", "debian", "PyPI", "nvd.nist"].iter().all(|it| !requested.contains(it)));
     assert_eq!(scan(2000, distro("alpine", "3.19")).await, "");
     let requested = scan(3000, ecosystem("pypi")).await;
     assert!(

@@ -291,6 +291,12 @@ impl Manifest {
             return self.has_only_ubuntu_summary(scope).then_some("ubuntu");
         }
 
+        // The overrides are of no use if NVD is disabled.
+        let has_nvd = self.drivers.iter().any(|driver| driver.name == "nvd");
+        if *scope == Scope::Cpe && !has_nvd {
+            return None;
+        }
+
         let lacking = self.missing.iter().find_map(|missing| {
             let source = Source::named(&missing.driver)?;
             source.supplements(&missing.document, scope).then_some(source.name)

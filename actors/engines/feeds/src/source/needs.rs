@@ -34,6 +34,7 @@ impl Source {
                     None => name == "packagist" && it.path.starts_with("Packagist"),
                 })
             }
+            Scope::Distro { id, .. } if self.format == Format::NvdOverrides => id == "alpine",
             Scope::Distro { id, .. } if self.name == "osv" => {
                 id == "alpine" && matches!(document, "" | ALPINE_RATINGS)
             }
@@ -53,8 +54,10 @@ impl Source {
             Scope::Ecosystem { .. } if document.is_empty() => self.supplements(document, scope),
             Scope::Ecosystem { .. } => self.ecosystem_of(document).is_none(),
             Scope::Distro { .. } => {
-                matches!(self.format, Format::Rejections | Format::DebianAdvisories)
-                    || matches!(document, AMAZON_EXTRAS | CONTENT_SETS)
+                matches!(
+                    self.format,
+                    Format::Rejections | Format::DebianAdvisories | Format::NvdOverrides
+                ) || matches!(document, AMAZON_EXTRAS | CONTENT_SETS)
                     || super::is_alpine_community(document)
                     || self.name == "osv"
             }
@@ -175,7 +178,8 @@ mod tests {
                 "osv Alpine/all.zip",
                 "!alpine v3.2/main.json",
                 "alpine-rejections main.yaml",
-                "alpine-rejections community.yaml"
+                "alpine-rejections community.yaml",
+                "nvd-overrides archive/refs/heads/main.tar.gz"
             ]
         );
         assert_eq!(
