@@ -183,6 +183,16 @@ pub struct UnversionedPackage {
     pub kind: PackageKind,
     /// The name as written in the file.
     pub name: String,
+    /// The allowed versions, in the ecosystem's syntax. Empty allows every version.
+    pub range: String,
+}
+
+impl UnversionedPackage {
+    /// Returns false only if the version is certainly outside the range.
+    #[must_use]
+    pub fn allows(&self, version: &str) -> bool {
+        kedge_version::declared::allows(self.kind.purl_type(), &self.range, version).unwrap_or(true)
+    }
 }
 
 /// A package nested in another package of the same file.

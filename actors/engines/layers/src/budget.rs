@@ -111,7 +111,8 @@ pub(crate) fn of_found(found: &CatalogResult) -> usize {
         NEED_BYTES + need.any_of.iter().map(|name| text(name)).sum::<usize>() + need.version.len()
     });
     let provides = found.provides.iter().map(|provided| NEED_BYTES + provided.name.len());
-    let unversioned = found.unversioned.iter().map(|package| text(&package.name));
+    let unversioned =
+        found.unversioned.iter().map(|package| text(&package.name) + text(&package.range));
     let asked = purpose.iter().flat_map(|purpose| &purpose.asked);
     let asked = asked.flat_map(|one| one.any_of.iter().chain([&one.version]));
     let declared = found.declaration.as_deref().map_or(0, |declaration| {

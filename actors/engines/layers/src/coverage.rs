@@ -351,7 +351,7 @@ impl<'a> Squash<'a> {
                         true => {
                             let project =
                                 Project { kind: it.kind, root: project_of(path), is_member: true };
-                            cover.locks.provides(&project, &it.name, None)
+                            cover.locks.provides_in_range(&project, it)
                         }
                         false => anywhere.contains(&key(it.kind, &it.name)),
                     }

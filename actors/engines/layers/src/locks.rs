@@ -3,10 +3,10 @@
 use crate::links::{normalize_path, split};
 use crate::merged::Sighting;
 use kedge_artifact::package::{Package, PackageKind};
-use kedge_catalogers::CatalogResult;
 use kedge_catalogers::declaration::Declaration;
 use kedge_catalogers::declaration::requirement::{Requirement, Resolution};
 use kedge_catalogers::evidence::{self, LockPlace, Role};
+use kedge_catalogers::{CatalogResult, UnversionedPackage};
 use std::collections::{BTreeMap, HashMap, HashSet};
 
 /// The lock files and packages of a tree, by the directory of the project that they belong to.
@@ -247,26 +247,47 @@ impl Locks {
     /// Returns true if the package is locked or installed for the project. A package from a parent
     /// directory must have the version that the project pins.
     pub(crate) fn provides(&self, project: &Project<'_>, name: &str, pin: Option<&str>) -> bool {
+        self.versions(project, name, pin).next().is_some()
+    }
+
+    /// Returns true if a version in the range of `wanted` is locked or installed for the project.
+    pub(crate) fn provides_in_range(
+        &self,
+        project: &Project<'_>,
+        wanted: &UnversionedPackage,
+    ) -> bool {
+        self.versions(project, &wanted.name, None).any(|version| wanted.allows(version))
+    }
+
+    fn versions<'l>(
+        &'l self,
+        project: &'l Project<'_>,
+        name: &str,
+        pin: Option<&'l str>,
+    ) -> impl Iterator<Item = &'l str> {
         let name = normalized(name);
         let is_linked = self.is_linked(project);
 
-        upward(project.root).any(|at| {
+        let usable = upward(project.root).flat_map(move |at| {
             let known = self.packages.get(&(project.kind, at.to_owned(), name.clone()));
-            known.into_iter().flatten().any(|Listed { version, listing, is_development }| {
-                // uv's lock file records what each member needs at runtime.
-                if *is_development
-                    && *listing == Listing::LockFile
-                    && project.kind == PackageKind::Python
-                {
-                    return false;
-                }
+            known.into_iter().flatten().filter(
+                move |Listed { version, listing, is_development }| {
+                    // uv's lock file records what each member needs at runtime.
+                    if *is_development
+                        && *listing == Listing::LockFile
+                        && project.kind == PackageKind::Python
+                    {
+                        return false;
+                    }
 
-                let is_shared = *listing == Listing::Installed
-                    || *listing == Listing::LockFile && (project.is_member || is_linked);
-                at == project.root
-                    || is_shared && pin.is_none_or(|pin| is_same_version(pin, version))
-            })
-        })
+                    let is_shared = *listing == Listing::Installed
+                        || *listing == Listing::LockFile && (project.is_member || is_linked);
+                    at == project.root
+                        || is_shared && pin.is_none_or(|pin| is_same_version(pin, version))
+                },
+            )
+        });
+        usable.map(|listed| listed.version.as_str())
     }
 
     /// Returns true for an npm project that is the dependency of another, outside a workspace.

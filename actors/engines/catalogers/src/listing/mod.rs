@@ -279,10 +279,21 @@ impl Listing {
 
     /// Like `without_version`. An entry that only development needs does not cause a gap.
     pub(super) fn without_version_of(&mut self, kind: PackageKind, name: &str, development: bool) {
+        self.with_range(kind, name, "", development);
+    }
+
+    /// Like `without_version_of`, for an entry that allows only the versions in `range`.
+    pub(super) fn with_range(
+        &mut self,
+        kind: PackageKind,
+        name: &str,
+        range: &str,
+        development: bool,
+    ) {
         self.lacks_runtime_version |= !development;
         if self.left_out < UNVERSIONED_MAX {
-            self.unversioned
-                .push(UnversionedPackage { kind, name: text::cut(&without_user(name)) });
+            let name = text::cut(&without_user(name));
+            self.unversioned.push(UnversionedPackage { kind, name, range: text::cut(range) });
         }
         self.left_out += 1;
     }

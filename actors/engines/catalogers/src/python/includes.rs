@@ -132,18 +132,11 @@ impl Files<'_> {
 
             let pin = |file: &usize| pins[*file].get(&wanted.name);
             let is_allowed = |it: &&Package| wanted.allows(PackageKind::Python, &it.version);
-            let beside =
-                neighbors.iter().flat_map(|it| [it].into_iter().chain(&usages[*it].constraints));
-            let beside: Vec<&Package> = beside.filter_map(pin).collect();
-
-            if let Some(package) = usage.constraints.iter().filter_map(pin).find(is_allowed) {
-                listing.put(Package { development, ..package.clone() });
-            } else if beside.is_empty() || beside.iter().any(is_allowed) {
-                requirement(&mut listing, line, development);
-            } else {
-                // With its range, the name matches no pin, so none can stand in for this requirement.
-                let shown = format!("{}{}", wanted.name, wanted.range);
-                listing.without_version_of(PackageKind::Python, &shown, development);
+            match usage.constraints.iter().filter_map(pin).find(is_allowed) {
+                Some(package) => {
+                    listing.put(Package { development, ..package.clone() });
+                }
+                None => requirement(&mut listing, line, development),
             }
         }
 

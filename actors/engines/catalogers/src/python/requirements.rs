@@ -5,8 +5,9 @@
 //! UTF-16.
 
 use super::names::{pinned_requirement, requirement_name};
+use crate::declaration::python::parse;
 use crate::listing::{Listing, json, limits::TEXT_BYTES_MAX};
-use crate::places::{file_name, without_user};
+use crate::places::file_name;
 use crate::{CatalogResult, Cataloger, CatalogerInput, Reads, Want};
 use kedge_artifact::hash::Hash;
 use kedge_artifact::package::{Package, PackageKind};
@@ -92,8 +93,12 @@ pub(crate) fn requirement(lock: &mut Listing, line: &str, development: bool) {
     let end = line.find(|c: char| !c.is_ascii_alphanumeric() && !"._-".contains(c));
     let (name, rest) = line.split_at(end.unwrap_or(line.len()));
     let is_location = requirement_name(name).is_none() || rest.starts_with(['/', ':', '\\', '+']);
-    let shown = if is_location { without_user(line) } else { name.to_owned() };
-    lock.without_version_of(PackageKind::Python, &shown, development);
+    if is_location {
+        lock.without_version_of(PackageKind::Python, line, development);
+    } else {
+        let range = parse(line).map(|wanted| wanted.range).unwrap_or_default();
+        lock.with_range(PackageKind::Python, name, &range, development);
+    }
 }
 
 /// Returns true for a local directory, which is the project's own code and needs no version.

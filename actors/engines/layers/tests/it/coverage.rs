@@ -819,3 +819,22 @@ fn the_vendored_modules_of_a_go_workspace_are_no_gap() {
     assert_eq!(gaps(&project(&[vendored, member])).len(), 1);
     assert_eq!(gaps(&project(&[vendored, member, ("go.work", "use ./app")])), NONE);
 }
+
+#[test]
+fn a_pin_covers_only_a_requirement_whose_range_allows_it() {
+    let pipenv = r#"{"_meta": {}, "default": {"pyyaml": {"version": "==6.0"}}, "develop": {}}"#;
+    let poetry = "[[package]]\nname = \"pyyaml\"\nversion = \"6.0\"\n";
+    let pins = [
+        ("Pipfile.lock", pipenv),
+        ("poetry.lock", poetry),
+        ("requirements-lock.txt", "PyYAML==6.0\n"),
+    ];
+
+    for pin in pins {
+        let excluded = project(&[("requirements.txt", "pyyaml<5.4\n"), pin]);
+        let allowed = project(&[("requirements.txt", "pyyaml>=5.4\n"), pin]);
+
+        assert_eq!(gaps(&excluded), ["version_not_exact /requirements.txt"], "{}", pin.0);
+        assert_eq!(gaps(&allowed), [""; 0], "{}", pin.0);
+    }
+}
