@@ -49,7 +49,7 @@ has_verdict() { kedgectl image check "$image" --detail "$@" >>"$work/verdict.log
 follow_manual Containers 2>"$work/engine.log"
 kedgectl system wait --url http://127.0.0.1:8228 --timeout 2m >/dev/null
 is_confined kedge
-sed -n 's/^first administrator .* password //p' "$work/kedge.log" |
+podman exec kedge kedge admin-password |
   kedgectl login http://127.0.0.1:8228 --username admin --password-stdin 2>>"$work/manual.log"
 analyze
 has_verdict

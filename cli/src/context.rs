@@ -2,8 +2,10 @@
 
 use crate::environment as env;
 use crate::exit::{Exit, Failure};
+use crate::job_login;
 use crate::limits::CONFIG_BYTES_MAX;
 use kedge_api::anchore::users::Secret;
+use kedge_client::JobLogin;
 use kedge_fetch::Draft;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -15,7 +17,7 @@ use std::path::{Path, PathBuf};
 use url::Url;
 
 /// The username to send when the password is an API key.
-const KEY_USER: &str = "_api_key";
+pub(crate) const KEY_USER: &str = "_api_key";
 
 /// Default node URL.
 pub(crate) const DEFAULT_URL: &str = "http://127.0.0.1:8228";
@@ -40,6 +42,7 @@ pub(crate) struct Context {
     pub(crate) url: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) username: Option<String>,
+    /// The token of a session, or an API key. Earlier releases saved the password.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) password: Option<Secret>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -154,6 +157,8 @@ pub(crate) struct Connection {
     /// Nodes of one cluster, the preferred one first; never empty.
     pub(crate) urls: Vec<Url>,
     pub(crate) login: Option<(String, Secret)>,
+    /// Is used if there is no `login`.
+    pub(crate) job_login: Option<JobLogin>,
     pub(crate) account: Option<String>,
     pub(crate) cacert: Option<PathBuf>,
     pub(crate) insecure: bool,
@@ -184,6 +189,7 @@ impl Connection {
         let password = env::first(&["KEDGE_PASSWORD", "ANCHORECTL_PASSWORD"]).map(Secret::new);
         let kept_name = saved.and_then(|saved| saved.username.clone());
         let kept_password = saved
+            .filter(|_| !job_login::is_named())
             .filter(|_| username.is_none() || username == kept_name)
             .and_then(|saved| saved.password.clone());
         let key = env::get("KEDGE_API_KEY")
@@ -196,7 +202,8 @@ impl Connection {
             .or_else(|| saved.and_then(|saved| saved.account.clone()));
         let cacert = flags.cacert.clone().or_else(|| saved.and_then(|saved| saved.cacert.clone()));
         let insecure = flags.insecure || saved.is_some_and(|saved| saved.insecure);
-        Ok(Self { urls, login, account, cacert, insecure })
+        let job_login = job_login::find(&urls[0]);
+        Ok(Self { urls, login, job_login, account, cacert, insecure })
     }
 }
 

@@ -24,6 +24,7 @@ mod foreign;
 mod gate;
 mod help;
 mod input;
+mod job_login;
 mod limits;
 #[cfg(test)]
 mod manual;

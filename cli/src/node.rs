@@ -26,7 +26,7 @@ pub(crate) fn client(
     connection: Connection,
     Reliability { retries, stale }: Reliability,
 ) -> Result<Client, Failure> {
-    let Connection { urls, login, account, cacert, insecure } = connection;
+    let Connection { urls, login, job_login, account, cacert, insecure } = connection;
     let proxies = ProxyConfig::installed();
     for url in &urls {
         proxies.proxy_for(url).map_err(|fault| Failure::usage(fault.what))?;
@@ -40,6 +40,7 @@ pub(crate) fn client(
         user_agent,
         urls,
         login,
+        job_login,
         account,
         certificates,
         insecure,
@@ -70,6 +71,7 @@ impl From<Error> for Failure {
         let text = error.to_string();
         match error {
             Error::NoNode => Self::usage(text),
+            Error::JobToken { .. } => Self::new(Exit::Auth, text),
             Error::Certificate { .. } => Self::error(format!("--cacert: {text}")),
             Error::Tls { .. }
             | Error::Setup { .. }
@@ -120,7 +122,7 @@ fn permission_hint(refusal: &Refusal) -> Option<String> {
     let (account, needed) = needed.split_once(" action=")?;
     let permission = needed.split_whitespace().next()?;
     Some(match account {
-        "system" => "this needs a role in the admin account that has the permission".to_owned(),
+        "system" => "this needs the role administrator".to_owned(),
         _ => format!(
             "'kedgectl role why USER {permission} --account {account}' shows which roles allow it"
         ),
@@ -135,9 +137,9 @@ fn hint(exit: Exit, refusal: &Refusal) -> Option<&'static str> {
         Exit::Auth if refusal.status != 401 => {
             Some("try another user, or another account with --account")
         }
-        Exit::Auth if refusal.logged_in => {
-            Some("check the username and password; an API key may be expired or revoked")
-        }
+        Exit::Auth if refusal.logged_in => Some(
+            "check the username and password; a saved login or an API key may be expired or revoked",
+        ),
         Exit::Auth => Some(
             "log in with 'kedgectl login URL --username NAME', or set KEDGE_USERNAME and KEDGE_PASSWORD",
         ),

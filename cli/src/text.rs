@@ -60,6 +60,13 @@ pub(crate) fn until(text: &str) -> Result<String, String> {
     text.parse::<Timestamp>().map(|time| time.to_string()).map_err(bad)
 }
 
+/// Converts a duration before now (`30d`), a date or a time to RFC 3339.
+pub(crate) fn since(text: &str) -> Result<String, String> {
+    let Ok(span) = duration(text) else { return until(text) };
+    let ms = i64::try_from(span.as_millis()).unwrap_or(i64::MAX);
+    Ok(Timestamp(now().0.saturating_sub(ms).max(0)).to_string())
+}
+
 /// `2 h`, `5 days`: the largest unit that fits.
 pub(crate) fn span(ms: i64) -> String {
     let seconds = ms.max(0) / 1000;

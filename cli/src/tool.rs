@@ -142,7 +142,9 @@ fn cause(output: &str) -> String {
     let first_index = lines.iter().position(is_error).unwrap_or(lines.len().saturating_sub(5));
 
     let words = lines[first_index..].iter().flat_map(|line| line.split_whitespace());
-    let words: Vec<String> = words.map(kedge_catalogers::without_user).collect();
+    let words: Vec<String> = words
+        .map(|word| kedge_artifact::credentials::without_credentials(word).into_owned())
+        .collect();
     words.join(" ").chars().filter(|c| !c.is_control()).take(TOOL_CAUSE_CHARS_MAX).collect()
 }
 

@@ -132,7 +132,9 @@ fn read(root: &Path) -> Result<Option<Identity>, IdentityError> {
 }
 
 /// Files that a first start creates before the identity, or that a new file system contains.
-const BEFORE_IDENTITY: [&str; 7] = [
+const BEFORE_IDENTITY: [&str; 9] = [
+    ".gitignore",
+    ".gitignore.tmp",
     "FORMAT",
     "FORMAT.tmp",
     "LOCK",

@@ -437,6 +437,18 @@ fn open_vault(handle: &Handle) -> Result<Vault> {
     Ok(vault)
 }
 
+/// Returns the generated first password of `admin`. The node may be running.
+pub fn first_password(config: &Config) -> Result<String> {
+    let path = config.data_dir.join("keys/node.key");
+    if !path.exists() {
+        let directory = config.data_dir.display();
+        bail!("{directory} has no node key; start the node first, or pass its --data-dir");
+    }
+
+    let key = NodeKey::open(&path).context("cannot open the node key")?;
+    Ok(bootstrap::first_password(&Vault::new(key)))
+}
+
 /// Resets a user's password in a stopped node's data directory and returns the new password.
 pub async fn reset_password(config: &Config, user: &str) -> Result<String> {
     install_crypto();

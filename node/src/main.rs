@@ -56,7 +56,7 @@ Flags take precedence over KEDGE_* variables, which take precedence over the --c
   KEDGE_MAINTENANCE           true: kedge up waits without opening the data directory
   KEDGE_JOIN_TOKEN            token for kedge join; kedge up uses it to rejoin
   KEDGE_WORKER_KEY            key for kedge worker
-  KEDGE_ADMIN_PASSWORD        initial administrator password (default: random)
+  KEDGE_ADMIN_PASSWORD        initial administrator password (default: see kedge admin-password)
   KEDGE_BACKUP_PASSPHRASE     passphrase that decrypts backups (kedge restore)
   KEDGE_CA_BUNDLE             PEM file with CA certificates for outbound connections
                               (default: SSL_CERT_FILE)
@@ -71,7 +71,7 @@ Flags take precedence over KEDGE_* variables, which take precedence over the --c
 Getting started:
   kedge demo               to look at the console with sample data, or
   kedge up                 then, in another terminal:
-  kedgectl login http://127.0.0.1:8228 --username admin --password-stdin
+  kedge admin-password | kedgectl login http://127.0.0.1:8228 --username admin --password-stdin
   kedgectl image add docker.io/library/alpine:latest --wait";
 
 const JOIN_HELP: &str = "\
@@ -101,6 +101,10 @@ enum NodeCommand {
     },
     /// Validate and print the configuration
     Config(Settings),
+    /// Print the first password of the user admin, which is valid until you change it
+    ///
+    /// It is not valid if the first start had KEDGE_ADMIN_PASSWORD.
+    AdminPassword(Settings),
     /// Reset a user's password to a random value while the node is stopped
     ResetPassword {
         #[command(flatten)]
@@ -205,6 +209,7 @@ fn main() -> ExitCode {
     let settings = match &verb {
         NodeCommand::Up(settings)
         | NodeCommand::Config(settings)
+        | NodeCommand::AdminPassword(settings)
         | NodeCommand::Join { settings, .. }
         | NodeCommand::ResetPassword { settings, .. } => settings,
     };
@@ -385,6 +390,10 @@ fn run(
                 print_line(&format!("new password of {user}: {password}"));
                 Ok(())
             }
+            NodeCommand::AdminPassword(_) => {
+                print_line(&boot::first_password(config)?);
+                Ok(())
+            }
             NodeCommand::Config(_) => Ok(()),
         }
     });
@@ -418,15 +427,12 @@ async fn up(config: &Config, given: StartupSecrets, manager: &ServiceManager) ->
         Some(_) | None => None,
     };
     if let Some(password) = node.first_password() {
-        print_line(&format!("first administrator  user {}  password {password}", boot::ADMIN));
+        // Standard output often becomes a log. Only a demo's data is not worth protecting.
+        let shown = if config.is_demo { password } else { "from `kedge admin-password`" };
+        print_line(&format!("first administrator  user {}  password {shown}", boot::ADMIN));
     }
     if config.is_demo {
         print_line(&format!("warning              {}", demo::NOTICE));
-    } else if node.first_password().is_some() {
-        print_line(
-            "                     shown only once; run `kedge reset-password` to generate a new \
-             one",
-        );
     }
     print_line(&format!("data directory       {}", config.data_dir.display()));
     let url = format!("{}://{}", config.tls.scheme(), browsable(address));

@@ -1,6 +1,7 @@
 //! A node's data directory: its layout, format version and lock.
 //!
 //! - `FORMAT`: format version of the directory, on one line
+//! - `.gitignore`: keeps a directory inside a Git repository from being committed
 //! - `LOCK`: held while a node runs; contains the holder's process ID, on one line
 //! - `log/`: the Raft log
 //! - `state/`: the key-value store and its marker
@@ -109,6 +110,11 @@ impl DataDir {
         }
         if found.is_none() {
             write_format(&root, FORMAT_FIRST)?;
+        }
+        let ignore = root.join(".gitignore");
+        if !ignore.exists() {
+            // A node must also start on a full disk.
+            let _ = files::replace_durably(&ignore, b"*\n", 0o600);
         }
         files::sync_dir(&root).map_err(DataDirError::io("cannot sync directory", &root))?;
         let parent = files::parent(&root);

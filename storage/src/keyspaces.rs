@@ -291,7 +291,7 @@ keyspaces! {
     TeamGrants = 0xc8, Account;
     /// Verdict history of sources, by (account, source, number), newest first.
     SourceVerdicts = 0xc9, Account;
-    /// Users of the account `admin` who are not administrators, by name.
+    /// Before cluster version 28: users of the account `admin` who are not administrators, by name.
     LimitedUsers = 0xca, Cluster;
     /// When a verdict first admitted a workload, by the verdict's key in `Evaluations`.
     AdmittedVerdicts = 0xcb, Account;
@@ -367,6 +367,10 @@ keyspaces! {
     AnnouncedRepositories = 0xfa, Account;
     /// The end of an import's hold, by (account, 0), and the assets that it covers, by (account, 1, digest).
     ImportHolds = 0xfb, Account;
+    /// Trust rules by name.
+    TrustRules = 0xb2, Cluster;
+    /// Markers for the endpoints that receive the audit log, by (account, id).
+    AuditEndpoints = 0xb3, Account;
 }
 
 /// Builds a key component by component.

@@ -202,6 +202,15 @@ struct SealingKey {
 }
 
 impl SealingKey {
+    fn derive(&self, purpose: &str) -> Zeroizing<[u8; KEY_BYTES]> {
+        let mut hasher = Sha256::new();
+        hasher.update(b"kedge derived key 1\0");
+        hasher.update(purpose.as_bytes());
+        hasher.update(b"\0");
+        hasher.update(&self.bytes[..]);
+        Zeroizing::new(hasher.finalize())
+    }
+
     fn new(bytes: Zeroizing<[u8; KEY_BYTES]>, purpose: &'static [u8]) -> Self {
         let mut hasher = Sha256::new();
         hasher.update(b"kedge key id 1\0");
@@ -283,12 +292,7 @@ impl AccountKey {
     /// Derives 32 secret bytes for `purpose`. They reveal nothing about this key or other purposes.
     #[must_use]
     pub fn derive(&self, purpose: &str) -> Zeroizing<[u8; KEY_BYTES]> {
-        let mut hasher = Sha256::new();
-        hasher.update(b"kedge derived key 1\0");
-        hasher.update(purpose.as_bytes());
-        hasher.update(b"\0");
-        hasher.update(&self.0.bytes[..]);
-        Zeroizing::new(hasher.finalize())
+        self.0.derive(purpose)
     }
 }
 

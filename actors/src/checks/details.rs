@@ -73,7 +73,9 @@ impl Evaluator {
         blob: Vec<u8>,
     ) -> Result<kedge_policy::Evaluation, Fault> {
         let json = self.shared.unpack_document(name, blob).await?;
-        blocking(move || Ok(serde_json::from_slice(&json))).await?.map_err(|error| {
+        let parse =
+            move || serde_json::from_slice(&json).map(kedge_policy::Evaluation::without_secrets);
+        blocking(move || Ok(parse())).await?.map_err(|error| {
             let text = format!("failed to parse stored evaluation: {error}");
             Fault::permanent("document_unreadable", 500, text)
         })

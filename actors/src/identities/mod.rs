@@ -11,18 +11,24 @@ use kedge_egress::{Client, Network, Options, Reach, Rules, Trust, certificates};
 use kedge_identity::ldap::{self, Directory, comparable};
 use kedge_identity::openid::{self, OpenId};
 use kedge_identity::saml::{self, Metadata, Saml};
+use kedge_identity::workload::Issuer;
 use kedge_identity::{Error, Secret};
 use kedge_model::group::GroupId;
 use kedge_model::provider::{self as model, Protocol, Provider};
 use kedge_model::tokens::AccountName;
+use kedge_model::trust::TrustRule;
 use kedge_state::account;
 use parking_lot::Mutex;
+use quick_cache::sync::Cache;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 /// Kept short, because a user is waiting on a blank page.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// A company has one issuer for each CI system and Kubernetes cluster.
+const ISSUERS_CACHED_MAX: usize = 1_000;
 
 /// A client for an identity provider.
 #[derive(Clone)]
@@ -39,6 +45,8 @@ pub struct Identities {
     /// and keys.
     known: Mutex<HashMap<String, (Timestamp, Source)>>,
     unsaved: Mutex<Vec<upkeep::UserCheck>>,
+    /// The issuers of trust rules, by URL, CA certificates and fixed keys.
+    issuers: Cache<[String; 3], Arc<Issuer>>,
 }
 
 impl From<Error> for Fault {
@@ -78,8 +86,8 @@ fn unusable(text: String) -> Fault {
 }
 
 /// Returns the provider's additional trusted CA certificates.
-fn trusted(provider: &Provider) -> Result<Vec<Vec<u8>>, Fault> {
-    let found = certificates(provider.certificates.as_bytes());
+fn trusted(pem: &str) -> Result<Vec<Vec<u8>>, Fault> {
+    let found = certificates(pem.as_bytes());
     found.map_err(|error| unusable(format!("certificates: {error}")))
 }
 
@@ -117,7 +125,12 @@ fn saml_settings(
 
 impl Identities {
     pub(crate) fn new(shared: Arc<Shared>) -> Self {
-        Self { shared, known: Mutex::default(), unsaved: Mutex::default() }
+        Self {
+            shared,
+            known: Mutex::default(),
+            unsaved: Mutex::default(),
+            issuers: Cache::new(ISSUERS_CACHED_MAX),
+        }
     }
 
     /// Returns the wrapped key of the admin account, because providers belong to the whole cluster.
@@ -188,7 +201,10 @@ impl Identities {
                     mapped_groups: provider.groups.iter().map(|it| it.name.clone()).collect(),
                     domains,
                 };
-                Ok(Source::OpenId(Arc::new(OpenId::new(self.client(provider)?, settings))))
+                Ok(Source::OpenId(Arc::new(OpenId::new(
+                    self.client(&provider.certificates)?,
+                    settings,
+                ))))
             }
             Protocol::Ldap(settings) => {
                 let settings = ldap::Settings {
@@ -200,7 +216,7 @@ impl Identities {
                     user_attribute: settings.user_attribute.clone(),
                     groups_attribute: settings.groups_attribute.clone(),
                     group_base: settings.group_base.clone(),
-                    certificates: trusted(provider)?,
+                    certificates: trusted(&provider.certificates)?,
                 };
                 Ok(Source::Ldap(Arc::new(Directory::new(settings, self.rules())?)))
             }
@@ -215,7 +231,10 @@ impl Identities {
                 if provider.groups.is_empty() {
                     settings.groups_attribute.clear();
                 }
-                Ok(Source::Saml(Arc::new(Saml::new(self.client(provider)?, settings))))
+                Ok(Source::Saml(Arc::new(Saml::new(
+                    self.client(&provider.certificates)?,
+                    settings,
+                ))))
             }
         }
     }
@@ -225,25 +244,40 @@ impl Identities {
     fn rules(&self) -> Rules {
         let networks = self.shared.options.allowed_networks.iter();
         let networks: Arc<[Network]> = networks.filter_map(|text| text.parse().ok()).collect();
-        Rules { networks, explicit: true }
+        Rules { networks, explicit: true, is_for_tenant: false }
     }
 
-    fn client(&self, provider: &Provider) -> Result<Client, Fault> {
+    fn client(&self, certificates: &str) -> Result<Client, Fault> {
         let options = Options {
             user_agent: concat!("kedge/", env!("CARGO_PKG_VERSION")).to_owned(),
             reach: Reach::Guarded(self.rules()),
-            trust: Trust::Roots(trusted(provider)?),
+            trust: Trust::Roots(trusted(certificates)?),
             connect_timeout: CONNECT_TIMEOUT,
             read_timeout: kedge_identity::limits::ANSWER_TIMEOUT,
         };
         Client::new(&options).map_err(|error| unusable(error.to_string()))
     }
 
+    /// Returns the issuer of a trust rule. Rules with the same issuer share its cached keys.
+    pub fn issuer(&self, rule: &TrustRule) -> Result<Arc<Issuer>, Fault> {
+        let TrustRule { issuer, certificates, keys, .. } = rule;
+        let build = || {
+            if !keys.is_empty() {
+                return Issuer::with_keys(issuer.clone(), keys).map_err(unusable);
+            }
+            openid::check_url(issuer).map_err(|what| unusable(format!("issuer: {what}")))?;
+            Ok(Issuer::new(issuer.clone(), self.client(certificates)?))
+        };
+
+        let key = [issuer, certificates, keys].map(String::clone);
+        self.issuers.get_or_insert_with(&key, || build().map(Arc::new))
+    }
+
     /// Fetches a SAML provider's metadata from a URL.
     pub async fn describe(&self, provider: &Provider, place: &str) -> Result<Metadata, Fault> {
         let place =
             openid::check_url(place).map_err(|what| unusable(format!("metadata_url: {what}")))?;
-        Ok(saml::fetch(&self.client(provider)?, &place).await?)
+        Ok(saml::fetch(&self.client(&provider.certificates)?, &place).await?)
     }
 }
 

@@ -172,7 +172,7 @@ impl Identities {
         watches: &[Watch],
     ) -> Vec<Check> {
         let names: Vec<String> = watches.iter().map(|watch| watch.user.clone()).collect();
-        let known = match directory.known(&names).await {
+        let known = match directory.known(&names, self.shared.now().0 / 1_000).await {
             Ok(known) => known,
             Err(error) => {
                 tracing::warn!(provider = provider.name, %error, "failed to check users");

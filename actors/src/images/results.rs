@@ -12,6 +12,7 @@ use crate::runtime::shared::{Shared, blocking, free};
 use attached::AttachedDocuments;
 use futures::future::BoxFuture;
 use kedge_artifact::attestation::Kind;
+use kedge_artifact::credentials::has_credentials;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::sbom::Sbom;
 use kedge_layers::lineage::{self, StatedBase};
@@ -69,11 +70,17 @@ impl Results {
 
     /// Returns [`Self::sbom`] in the native format.
     pub async fn sbom_bytes(&self, asset: &dyn StoredAsset) -> Result<Vec<u8>, Fault> {
-        if self.has_attached_sbom(asset)? {
-            let sbom = self.sbom(asset).await?;
-            return Ok(blocking(move || Ok(native::to_bytes(&sbom))).await?);
+        if !self.has_attached_sbom(asset)? {
+            // Earlier releases stored some URLs with their credentials.
+            let stored = self.shared.get_document(result(asset)?.sbom).await?;
+            let check = move || Ok((!has_credentials(&stored)).then_some(stored));
+            if let Some(stored) = blocking(check).await? {
+                return Ok(stored);
+            }
         }
-        Ok(self.shared.get_document(result(asset)?.sbom).await?)
+
+        let sbom = self.sbom(asset).await?;
+        Ok(blocking(move || Ok(native::to_bytes(&sbom))).await?)
     }
 
     /// Returns true if the counts in the image's row may lack packages and gaps of [`Self::sbom`].
@@ -132,7 +139,8 @@ impl Results {
         }
 
         let cache = self.shared.cache.clone();
-        if let Some(sbom) = blocking(move || Ok(sbom_cache::get(&cache, blob))).await? {
+        if let Some(mut sbom) = blocking(move || Ok(sbom_cache::get(&cache, blob))).await? {
+            sbom.remove_credentials();
             let sbom = Arc::new(sbom);
             self.keep(blob, &sbom);
             return Ok(sbom);

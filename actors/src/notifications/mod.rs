@@ -96,7 +96,7 @@ impl Notifications {
         }
         let networks = self.shared.options.allowed_networks.iter();
         let networks: Arc<[Network]> = networks.filter_map(|text| text.parse().ok()).collect();
-        let made = Sender::new(Rules { networks, explicit });
+        let made = Sender::new(Rules { networks, explicit, is_for_tenant: false });
         let made = made.map_err(|error| Fault::permanent("internal", 500, error))?;
         Ok(known.get_or_init(|| made))
     }

@@ -47,7 +47,10 @@ impl Candidate<'_> {
     pub(crate) fn endpoint(&self, shared: &Shared) -> Result<Endpoint, CredentialError> {
         let login = (self.user, self.password.clone());
         let proxy = proxy(shared, self.account, Some(self.reach))?;
-        Ok(Endpoint { proxy, ..build(self.registry, login, self.verify_tls, Some(self.reach)) })
+        Ok(Endpoint {
+            proxy,
+            ..build(self.account, self.registry, login, self.verify_tls, Some(self.reach))
+        })
     }
 }
 
@@ -72,6 +75,15 @@ fn proxy(
     Ok(Some(proxy.with_login(&stored.entry.user, password.expose())))
 }
 
+/// Returns the rule for a host that an authorized user added, and that may therefore be private.
+pub(super) fn egress(account: &AccountName, host: &str) -> EgressRule {
+    if account.is_admin() {
+        EgressRule::ExplicitHost(host.to_owned())
+    } else {
+        EgressRule::TenantHost(host.to_owned())
+    }
+}
+
 /// Strips the port from a host.
 fn name_of(host: &str) -> &str {
     host.rsplit_once(':').map_or(host, |(name, _)| name)
@@ -80,6 +92,7 @@ fn name_of(host: &str) -> &str {
 /// `reach` is `None` for a registry stored by an older release, whose token server may be on any
 /// port of its host.
 fn build(
+    account: &AccountName,
     registry: &str,
     (user, password): (&str, Password),
     verify: bool,
@@ -98,8 +111,7 @@ fn build(
         host: host.to_owned(),
         credential,
         tls_verify: verify,
-        // An authorized user added this host, so it may have a private address.
-        egress: EgressRule::ExplicitHost(host.to_owned()),
+        egress: egress(account, host),
         plain_http: PlainHttp::WhenInsecure,
         roots: roots.into(),
         token_hosts: reach.map_or_else(
@@ -150,7 +162,10 @@ impl StoredRegistry {
         let (entry, reach) = (&self.entry, self.reach.as_ref());
         let login = (entry.user.as_str(), self.password(shared)?);
         let proxy = proxy(shared, &entry.account, reach)?;
-        Ok(Endpoint { proxy, ..build(&entry.registry, login, entry.verify_tls, reach) })
+        Ok(Endpoint {
+            proxy,
+            ..build(&entry.account, &entry.registry, login, entry.verify_tls, reach)
+        })
     }
 
     /// Returns the endpoint, with a short-lived token if the registry needs one.
@@ -210,7 +225,7 @@ pub async fn for_repository(
         // Each mirror has its own credentials, or none.
         let reached = match find(shared, account, host, &at)? {
             Some(stored) => stored.open(shared).await,
-            None => Ok(Endpoint::explicit(host)),
+            None => Ok(Endpoint { egress: egress(account, host), ..Endpoint::anonymous(host) }),
         };
         match reached {
             Ok(endpoint_of_mirror) => {

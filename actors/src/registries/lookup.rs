@@ -118,6 +118,14 @@ impl Registries {
         Ok(passes::check_identity(&self.shared, &account.0, kind, &credential)?)
     }
 
+    /// Returns true if `HOST[:PORT]` names this machine or its link, outside the allowed networks.
+    #[must_use]
+    pub fn is_local_host(&self, host: &str) -> bool {
+        let networks = self.shared.options.allowed_networks.iter();
+        let networks = networks.filter_map(|text| text.parse().ok()).collect();
+        kedge_egress::Rules { networks, explicit: true, is_for_tenant: true }.is_local_host(host)
+    }
+
     /// Stores a short-lived token for all nodes.
     pub async fn store_pass(&self, entry: &Registry, pass: &TemporaryCredentials) {
         let owner = self.shared.handle.read(|view| account::get(view, &entry.account));

@@ -8,7 +8,7 @@ use kedge_artifact::digest::Digest;
 use kedge_artifact::reference::Reference;
 use kedge_model::scan::Scan;
 use kedge_model::tokens::AccountName;
-use kedge_registry::{Credential, EgressRule, Endpoint, Password};
+use kedge_registry::{Credential, Endpoint, Password};
 use kedge_source::RegistrySource;
 use kedge_state::{account, scan};
 
@@ -56,7 +56,7 @@ async fn endpoint(shared: &Shared, scan: &Scan) -> Result<Endpoint, CredentialEr
         credential,
         tls_verify: known.tls_verify && !scan.is_plain,
         // The requester has permission to add registries.
-        egress: EgressRule::ExplicitHost(scan.host.clone()),
+        egress: super::credentials::egress(&scan.account, &scan.host),
         token_hosts,
         proxy,
         // Pull only from the host that the scan names. The scan's credentials are not meant for any

@@ -16,6 +16,8 @@ pub(super) struct Access {
     login: Login,
     tls_verify: bool,
     explicit_host: Option<String>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_for_tenant: bool,
     requires_tls: bool,
     roots: Vec<Vec<u8>>,
     /// URL with credentials.
@@ -76,9 +78,10 @@ impl From<Endpoint> for Access {
                 Credential::Token { token } => Login::Token(text(token)),
             },
             tls_verify: endpoint.tls_verify,
+            is_for_tenant: matches!(endpoint.egress, EgressRule::TenantHost(_)),
             explicit_host: match endpoint.egress {
                 EgressRule::PublicOnly => None,
-                EgressRule::ExplicitHost(host) => Some(host),
+                EgressRule::ExplicitHost(host) | EgressRule::TenantHost(host) => Some(host),
             },
             requires_tls: endpoint.plain_http == PlainHttp::Never,
             roots: endpoint.roots.to_vec(),
@@ -106,7 +109,11 @@ impl Access {
                 Login::Token(text) => Credential::Token { token: text.into() },
             },
             tls_verify: self.tls_verify,
-            egress: self.explicit_host.map_or(EgressRule::PublicOnly, EgressRule::ExplicitHost),
+            egress: match self.explicit_host {
+                Some(host) if self.is_for_tenant => EgressRule::TenantHost(host),
+                Some(host) => EgressRule::ExplicitHost(host),
+                None => EgressRule::PublicOnly,
+            },
             plain_http: if self.requires_tls { PlainHttp::Never } else { PlainHttp::WhenInsecure },
             roots: self.roots.into(),
             proxy: proxy.map_err(|what| unusable(("proxy".into(), what.into())))?,

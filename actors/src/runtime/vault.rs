@@ -55,6 +55,12 @@ impl Vault {
         Self { key: Arc::new(key) }
     }
 
+    /// Derives secret bytes from the node's key. They are the same on all nodes.
+    #[must_use]
+    pub fn derive(&self, purpose: &str) -> Secret {
+        Secret::new(self.key.derive(purpose).to_vec())
+    }
+
     /// Generates a data key for an account, wrapped so that it can be stored and replicated.
     pub fn new_account_key(&self, account: &AccountName) -> Result<Vec<u8>, VaultError> {
         let wrapped = self.key.wrap(&key_place(account), &AccountKey::generate()?)?;

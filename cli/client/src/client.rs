@@ -1,6 +1,7 @@
 //! Builds requests and parses responses.
 
-use crate::exchange::Nodes;
+use crate::exchange::{Nodes, Pending};
+use crate::job_login::Exchange;
 use crate::limits::{
     CONNECT_TIMEOUT, ERROR_BYTES_MAX, HEADER_CHARS_MAX, READ_TIMEOUT, RESPONSE_BYTES_MAX,
 };
@@ -9,6 +10,7 @@ use kedge_api::anchore::users::Secret;
 use kedge_api::operation::Operation;
 use reqwest::{Body, Method, RequestBuilder, Response};
 use serde::de::DeserializeOwned;
+use std::sync::Arc;
 use std::time::Duration;
 use url::Url;
 
@@ -18,6 +20,7 @@ pub struct Client {
     http: reqwest::Client,
     pub(crate) nodes: Nodes,
     login: Option<(String, Secret)>,
+    exchange: Option<Arc<Exchange>>,
     account: Option<String>,
     pub(crate) retries: u32,
     stale: bool,
@@ -32,21 +35,29 @@ impl Client {
         if options.urls.is_empty() {
             return Err(Error::NoNode);
         }
-        let builder = reqwest::Client::builder()
-            .user_agent(&options.user_agent)
-            .proxy(reqwest::Proxy::custom(options.proxy))
-            .connect_timeout(CONNECT_TIMEOUT)
-            .read_timeout(READ_TIMEOUT)
-            // Do not follow redirects: a redirect could send the password to another host.
-            .redirect(reqwest::redirect::Policy::none());
-        let builder = if options.insecure {
-            builder.tls_danger_accept_invalid_certs(true)
-        } else {
-            builder.tls_backend_preconfigured(options.tls()?)
+
+        let http = http_client(&options, options.insecure)?;
+        let exchange = match options.job_login.clone().filter(|_| options.login.is_none()) {
+            Some(login) => Some(Exchange::new(login, http_client(&options, false)?)),
+            None => None,
         };
-        let http = builder.build().map_err(|source| Error::Setup { source })?;
+
         let Options { urls, login, account, retries, stale, .. } = options;
-        Ok(Self { http, nodes: Nodes::new(urls), login, account, retries, stale })
+        Ok(Self { http, nodes: Nodes::new(urls), login, exchange, account, retries, stale })
+    }
+
+    pub(crate) fn without_login(&self) -> Self {
+        Self { login: None, exchange: None, account: None, ..self.clone() }
+    }
+
+    /// Must precede [`Self::request`].
+    pub(crate) fn log_in(&self) -> Pending<'_, ()> {
+        Box::pin(async move {
+            match &self.exchange {
+                Some(exchange) => exchange.renew(self).await,
+                None => Ok(()),
+            }
+        })
     }
 
     /// Fetches a node's certificate (DER) without verifying it or sending secrets. Returns `None`
@@ -119,6 +130,8 @@ impl Client {
     where
         O: Operation<Response: DeserializeOwned>,
     {
+        self.log_in().await?;
+
         let base = self.nodes.preferred();
         let request = self.request(base, &Request::new(operation));
         let response = self.send_once(base, request.header("content-type", media_type).body(body));
@@ -128,6 +141,8 @@ impl Client {
     /// Sends a request and returns the response for streaming. The request goes to the first node
     /// that accepts a connection and is not retried.
     pub async fn download(&self, request: Request) -> Result<Response, Error> {
+        self.log_in().await?;
+
         let mut untried = self.nodes.urls_in_turn().skip(1);
         let mut base = self.nodes.preferred();
         loop {
@@ -170,6 +185,9 @@ impl Client {
         let mut request = self.http.request(api_request.method.clone(), url);
         if let Some((username, password)) = &self.login {
             request = request.basic_auth(username, Some(password.expose()));
+        }
+        if let Some(token) = self.exchange.as_ref().and_then(|exchange| exchange.access_token()) {
+            request = request.bearer_auth(token.expose());
         }
         if let Some(account) = &self.account {
             request = request.header("x-anchore-account", account);
@@ -215,12 +233,29 @@ impl Client {
         let mut refusal = Refusal::read(status.as_u16(), &bytes);
         refusal.retry_after = retry_after.map(Duration::from_secs);
         refusal.request_id = refusal.request_id.or(request_id);
-        refusal.logged_in = self.login.is_some();
+        refusal.logged_in = self.login.is_some() || self.exchange.is_some();
         if refusal.message.is_empty() {
             refusal.message = format!("{} returned status {status}", shown(base));
         }
         refusal
     }
+}
+
+fn http_client(options: &Options, is_insecure: bool) -> Result<reqwest::Client, Error> {
+    let builder = reqwest::Client::builder()
+        .user_agent(&options.user_agent)
+        .proxy(reqwest::Proxy::custom(options.proxy))
+        .connect_timeout(CONNECT_TIMEOUT)
+        .read_timeout(READ_TIMEOUT)
+        // Do not follow redirects: a redirect could send the password to another host.
+        .redirect(reqwest::redirect::Policy::none());
+
+    let builder = if is_insecure {
+        builder.tls_danger_accept_invalid_certs(true)
+    } else {
+        builder.tls_backend_preconfigured(options.tls()?)
+    };
+    builder.build().map_err(|source| Error::Setup { source })
 }
 
 pub(crate) fn unreachable(base: &Url, source: reqwest::Error) -> Error {

@@ -39,6 +39,9 @@ pub enum Error {
     /// The response does not match the API's schema.
     #[error("failed to parse the response from {node}: {source}")]
     InvalidResponse { node: String, source: serde_json::Error },
+    /// The OpenID token of the pipeline or pod is unavailable.
+    #[error("failed to get the job's OpenID token: {cause}")]
+    JobToken { cause: String },
     /// The node returned an error response.
     #[error("{0}")]
     Refused(Box<Refusal>),
@@ -52,6 +55,7 @@ impl Error {
             Self::Unreachable { .. } | Self::Timeout { .. } => true,
             Self::Refused(refusal) => refusal.is_transient(),
             Self::NoNode
+            | Self::JobToken { .. }
             | Self::Certificate { .. }
             | Self::Tls { .. }
             | Self::Setup { .. }

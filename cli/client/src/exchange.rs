@@ -53,7 +53,7 @@ impl Nodes {
 }
 
 /// A boxed future, so that the retry loop is compiled once instead of in every caller.
-type Pending<'a, T> = Pin<Box<dyn Future<Output = Result<T, Error>> + Send + 'a>>;
+pub(crate) type Pending<'a, T> = Pin<Box<dyn Future<Output = Result<T, Error>> + Send + 'a>>;
 
 /// A fully read response.
 #[derive(Debug)]
@@ -129,6 +129,8 @@ impl Client {
         if let Some(name) = api_request.invalid_name {
             return Err(Error::InvalidName { name });
         }
+        self.log_in().await?;
+
         let (mut left, mut pause) = (self.retries, PAUSE.0);
         loop {
             let (error, wait) = match self.round(&api_request, &read).await {

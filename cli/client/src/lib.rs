@@ -21,6 +21,7 @@
 mod client;
 mod error;
 mod exchange;
+mod job_login;
 mod limits;
 mod options;
 mod refusal;
@@ -29,6 +30,7 @@ mod request;
 pub use client::Client;
 pub use error::Error;
 pub use exchange::{BufferedResponse, fresh_key};
+pub use job_login::{JobLogin, JobToken};
 pub use options::{Options, ProxySelector};
 pub use refusal::Refusal;
 pub use request::Request;

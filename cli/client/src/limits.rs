@@ -26,3 +26,6 @@ pub(crate) const PAUSE: (Duration, Duration) = (Duration::from_millis(250), Dura
 
 /// How long to wait for a node to start responding to a read before trying the next node.
 pub(crate) const FAILOVER_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// An access token is replaced this long before it expires, so that it outlasts a request's retries.
+pub(crate) const TOKEN_RENEWAL_MARGIN: Duration = Duration::from_secs(300);

@@ -1,6 +1,6 @@
 //! Client settings.
 
-use crate::Error;
+use crate::{Error, JobLogin};
 use kedge_api::anchore::users::Secret;
 use rustls_pki_types::CertificateDer;
 use std::sync::Arc;
@@ -18,6 +18,8 @@ pub struct Options {
     pub urls: Vec<Url>,
     /// Username and password.
     pub login: Option<(String, Secret)>,
+    /// Is used if there is no `login`.
+    pub job_login: Option<JobLogin>,
     /// The account to act in (default: the user's own).
     pub account: Option<String>,
     /// CA certificates (DER) trusted in addition to the public roots.
@@ -40,6 +42,7 @@ impl Options {
             user_agent: user_agent.into(),
             urls,
             login: None,
+            job_login: None,
             account: None,
             certificates: Vec::new(),
             insecure: false,

@@ -5,12 +5,13 @@ mod verify;
 use crate::Session;
 use crate::exit::{Exit, Failure};
 use crate::input;
-use crate::output::list::{Column, ListOutput, column, wide};
+use crate::output::list::{Column, ListOutput, column, wide, wraps};
 use crate::text;
 use clap::{Args, Subcommand};
 use kedge_api::kedge::audit::{
-    AuditExportPage, AuditExportQuery, AuditOutcome, AuditQuery, AuditRecord, ExportAuditRecords,
-    GetAuditKey, GetRetention, ListAuditRecords, RetentionUpdate, UpdateRetention,
+    AccessEntry, AccessEntryKind, AccessRights, AuditChange, AuditExportPage, AuditExportQuery,
+    AuditOutcome, AuditQuery, AuditRecord, ExportAuditRecords, GetAccessReview, GetAuditKey,
+    GetRetention, ListAuditRecords, RetentionUpdate, UpdateRetention,
 };
 use kedge_client::Client;
 use kedge_fetch::bundle::PublicKey;
@@ -22,14 +23,26 @@ use verify::{Line, Verifier};
 pub(crate) enum AuditCommand {
     /// List the newest records
     List(ListArgs),
-    /// Export all records and their signed checkpoints as JSON Lines
-    Export,
+    /// Export records and their signed checkpoints as JSON Lines
+    Export(PeriodArgs),
+    /// List every user, API key and trust rule with its effective rights and last use
+    Access(ListOutput),
     /// Verify the signatures and check that no record was changed or removed
     Verify(VerifyArgs),
     /// Print the public key that verifies exports
     Key,
     /// Show or change the retention of audit records, events and admission decisions
     Retention(RetentionArgs),
+}
+
+#[derive(Debug, Default, Args)]
+pub(crate) struct PeriodArgs {
+    /// Include only records from this time on: a duration (30d), date (2027-01-01) or RFC 3339 time
+    #[arg(long, value_name = "TIME", value_parser = text::since)]
+    since: Option<String>,
+    /// Include only records before this time
+    #[arg(long, value_name = "TIME", value_parser = text::since)]
+    until: Option<String>,
 }
 
 #[derive(Debug, Args)]
@@ -43,13 +56,15 @@ pub(crate) struct ListArgs {
     /// Filter by outcome
     #[arg(long, value_name = "OUTCOME", value_parser = ["done", "rejected"])]
     outcome: Option<String>,
-    /// Show only records whose account, address, request ID, operation, path or subject contains
-    /// this text
+    /// Show only records whose account, address, request ID, operation, path, subject or changes
+    /// contain this text
     #[arg(long, value_name = "TEXT")]
     text: Option<String>,
     /// Show only records before this record number
     #[arg(long, value_name = "NUMBER")]
     before: Option<u64>,
+    #[command(flatten)]
+    period: PeriodArgs,
     #[command(flatten)]
     output: ListOutput,
 }
@@ -61,6 +76,9 @@ pub(crate) struct VerifyArgs {
     /// Public key from 'kedgectl audit key' (default: request it from the node)
     #[arg(long, value_name = "FILE")]
     key: Option<PathBuf>,
+    /// Accept an export of a period, which lacks the start or the end of the log
+    #[arg(long, requires = "file")]
+    period: bool,
 }
 
 #[derive(Debug, Args)]
@@ -90,11 +108,21 @@ pub(crate) struct RetentionArgs {
 const PAGE: u32 = 1_000;
 
 async fn list(session: &Session, args: ListArgs) -> Result<(), Failure> {
-    let ListArgs { limit, username, outcome, text, before, output } = args;
+    let ListArgs { limit, username, outcome, text, before, period, output } = args;
+    let PeriodArgs { since, until } = period;
     let outcome = outcome
         .map(|word| if word == "done" { AuditOutcome::Done } else { AuditOutcome::Rejected });
     let limit = limit.clamp(1, PAGE);
-    let mut query = AuditQuery { after: None, limit: Some(limit), before, username, outcome, text };
+    let mut query = AuditQuery {
+        after: None,
+        limit: Some(limit),
+        before,
+        username,
+        outcome,
+        text,
+        since,
+        until,
+    };
     let (client, mut records) = (session.client()?, Vec::new());
     while records.len() < limit as usize {
         let page = client.call(ListAuditRecords { query: query.clone() }).await?;
@@ -111,28 +139,20 @@ async fn list(session: &Session, args: ListArgs) -> Result<(), Failure> {
 pub(crate) async fn run(session: &Session, command: AuditCommand) -> Result<Exit, Failure> {
     match command {
         AuditCommand::List(args) => list(session, args).await?,
-        AuditCommand::Export => export(session).await?,
+        AuditCommand::Export(period) => {
+            let print = |line: Line| session.out.stream(&line.encode()?);
+            each_signed(&session.client()?, period, print).await?;
+        }
+        AuditCommand::Access(output) => {
+            let review = session.client()?.call(GetAccessReview {}).await?;
+            let columns = access_columns();
+            output.list_in(session.out, "AccessReview", &review, &review.entries, &columns)?;
+        }
         AuditCommand::Verify(args) => verify(session, args).await?,
         AuditCommand::Key => session.out.print(node_key(session).await?.as_bytes())?,
         AuditCommand::Retention(args) => retention(session, args).await?,
     }
     Ok(Exit::Ok)
-}
-
-async fn export(session: &Session) -> Result<(), Failure> {
-    let (client, mut is_started) = (session.client()?, false);
-    let print = |line: Line| session.out.stream(&line.encode()?);
-    let signed = each_signed(&client, |line| {
-        is_started = true;
-        print(line)
-    });
-    match signed.await {
-        Err(failure) if failure.exit == Exit::NotFound && !is_started => {
-            session.ui.warn("this export is unsigned and cannot be verified: upgrade the node");
-            each_unsigned(&client, print).await
-        }
-        result => result,
-    }
 }
 
 async fn verify(session: &Session, args: VerifyArgs) -> Result<(), Failure> {
@@ -148,10 +168,16 @@ async fn verify(session: &Session, args: VerifyArgs) -> Result<(), Failure> {
     };
     let keys = PublicKey::all_from_pem(&pem)
         .map_err(|error| Failure::error(format!("public key from {source}: {error}")))?;
-    let mut verifier = Verifier::new(keys);
+    let mut verifier = Verifier::new(keys, args.period);
     match &args.file {
         Some(file) => read(file, &mut verifier)?,
-        None => each_signed(&session.client()?, |line| verifier.add(line)).await?,
+        None => {
+            each_signed(&session.client()?, PeriodArgs::default(), |line| verifier.add(line))
+                .await?
+        }
+    }
+    if let Some(period) = verifier.period().filter(|_| args.period) {
+        session.ui.note(&period);
     }
     session.ui.note(&match verifier.finish()? {
         (0, _) if args.file.is_some() => return Err(verify::empty()),
@@ -204,17 +230,20 @@ async fn retention(session: &Session, args: RetentionArgs) -> Result<(), Failure
     output.object(session.out, "Retention", &kept, facts.into())
 }
 
-/// Calls `take` with every record of the node, oldest first, and with the checkpoint of each page.
+/// Calls `take` with every record of the period, oldest first, and with the checkpoint of each page.
 async fn each_signed(
     client: &Client,
+    PeriodArgs { since, until }: PeriodArgs,
     mut take: impl FnMut(Line) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
     let mut after = 0;
     loop {
-        let query = AuditExportQuery { after: Some(after) };
+        let query =
+            AuditExportQuery { after: Some(after), since: since.clone(), until: until.clone() };
         let AuditExportPage { records, checkpoint } =
             client.call(ExportAuditRecords { query }).await?;
-        let (last, is_end) = (checkpoint.last, checkpoint.is_end);
+        let last = checkpoint.last;
+        let is_end = checkpoint.is_end || until.is_some() && records.len() < PAGE as usize;
         records.into_iter().map(Line::Record).try_for_each(&mut take)?;
         take(Line::Checkpoint { checkpoint })?;
         if is_end {
@@ -226,21 +255,6 @@ async fn each_signed(
             )));
         }
         after = last;
-    }
-}
-
-/// Calls `take` with every record of a node that is too old to sign checkpoints.
-async fn each_unsigned(
-    client: &Client,
-    mut take: impl FnMut(Line) -> Result<(), Failure>,
-) -> Result<(), Failure> {
-    let mut after = 0;
-    loop {
-        let query = AuditQuery { after: Some(after), limit: Some(PAGE), ..AuditQuery::default() };
-        let page = client.call(ListAuditRecords { query }).await?;
-        let Some(last) = page.records.last() else { return Ok(()) };
-        after = last.number;
-        page.records.into_iter().map(Line::Record).try_for_each(&mut take)?;
     }
 }
 
@@ -261,7 +275,51 @@ fn read(file: &Path, verifier: &mut Verifier) -> Result<(), Failure> {
     Ok(())
 }
 
-fn columns() -> [Column<AuditRecord>; 9] {
+/// Lists the changes, and names each object once.
+fn describe_changes(record: &AuditRecord) -> String {
+    let of_object = |changes: &[AuditChange]| {
+        let describe =
+            |AuditChange { field, before, after, .. }: &AuditChange| match (&**before, &**after) {
+                ("", _) => format!("{field} = {after}"),
+                (_, "") => format!("{field} was {before}"),
+                (_, _) => format!("{field} {before} -> {after}"),
+            };
+        let fields: Vec<String> = changes.iter().map(describe).collect();
+        format!("{}: {}", changes[0].object, fields.join(", "))
+    };
+    record
+        .changes
+        .chunk_by(|a, b| a.object == b.object)
+        .map(of_object)
+        .collect::<Vec<_>>()
+        .join("; ")
+}
+
+fn describe_rights(entry: &AccessEntry) -> String {
+    let describe = |rights: &AccessRights| {
+        let team = rights.team.as_ref().map(|team| format!("/{team}")).unwrap_or_default();
+        let scope =
+            rights.scope.as_ref().map(|role| format!(" (scope {role})")).unwrap_or_default();
+        format!("{}@{}{team}{scope}", rights.roles.join("+"), rights.account)
+    };
+    entry.rights.iter().map(describe).collect::<Vec<_>>().join(" ")
+}
+
+fn access_columns() -> [Column<AccessEntry>; 9] {
+    [
+        column("USER", |row| row.username.as_str().into()),
+        column("KEY", |row| if row.kind == AccessEntryKind::Key { &*row.name } else { "" }.into()),
+        column("LOGIN", |row| row.login.as_str().into()),
+        column("STATUS", |row| row.status.as_str().into()),
+        wraps("RIGHTS", |row| describe_rights(row).into()),
+        column("LAST USED", |row| row.last_used_at.map(text::date).unwrap_or_default().into()),
+        wide("ACCOUNT", |row| row.account.as_str().into()),
+        wide("CREATED", |row| text::date(row.created_at).into()),
+        wide("UNTIL", |row| row.expires_at.map(text::date).unwrap_or_default().into()),
+    ]
+}
+
+fn columns() -> [Column<AuditRecord>; 10] {
     [
         column("WHEN", |row| text::ago_text(&row.at).into()),
         column("USER", |row| row.user.as_str().into()),
@@ -270,6 +328,7 @@ fn columns() -> [Column<AuditRecord>; 9] {
         column("SUBJECT", |row| row.subject.as_str().into()),
         column("OUTCOME", |row| row.outcome.as_str().into()),
         column("ADDRESS", |row| row.address.as_str().into()),
+        wide("CHANGES", |row| describe_changes(row).into()),
         wide("REQUEST", |row| row.request_id.as_str().into()),
         wide("PATH", |row| row.path.as_str().into()),
     ]

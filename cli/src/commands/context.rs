@@ -35,7 +35,7 @@ struct Row {
     has_password: bool,
 }
 
-pub(crate) fn run(session: &Session, command: ContextCommand) -> Result<Exit, Failure> {
+pub(crate) async fn run(session: &Session, command: ContextCommand) -> Result<Exit, Failure> {
     let mut config = Config::load()?;
     match command {
         ContextCommand::List(output) => list(session, &config, &output)?,
@@ -47,7 +47,9 @@ pub(crate) fn run(session: &Session, command: ContextCommand) -> Result<Exit, Fa
         }
         ContextCommand::Delete(args) => {
             require(&config, &args.name)?;
-            config.contexts.remove(&args.name);
+            if let Some(context) = config.contexts.remove(&args.name) {
+                super::login::end_session(session, &context).await;
+            }
             if config.current.as_ref() == Some(&args.name) {
                 config.current = None;
             }
@@ -99,7 +101,7 @@ fn list(session: &Session, config: &Config, output: &ListOutput) -> Result<(), F
         column("URL", |row: &Row| row.url.as_str().into()),
         column("USER", |row: &Row| row.username.clone().unwrap_or_default().into()),
         wide("ACCOUNT", |row: &Row| row.account.clone().unwrap_or_default().into()),
-        wide("PASSWORD", |row: &Row| if row.has_password { "saved".into() } else { "".into() }),
+        wide("LOGIN", |row: &Row| if row.has_password { "saved".into() } else { "".into() }),
     ];
     output.list(session.out, "ContextList", &rows, &columns)
 }

@@ -2,7 +2,6 @@
 
 use crate::Session;
 use crate::commands::inventory;
-use crate::commands::user::ADMIN_ACCOUNT;
 use crate::exit::{Exit, Failure};
 use crate::limits::INTEGRATION_USERS_MAX;
 use crate::output::list::ListOutput;
@@ -12,12 +11,9 @@ use kedge_api::anchore::accounts::{AccountCreationRequest, CreateAccount, GetAcc
 use kedge_api::anchore::integrations::{
     DeleteIntegration, DeleteIntegrationQuery, GetIntegrationById,
 };
-use kedge_api::anchore::roles::{
-    AddRoleUser, DeleteMemberQuery, DeleteRoleUser, GetRole, RoleMember,
-};
+use kedge_api::anchore::roles::GetRole;
 use kedge_api::anchore::users::{
-    CreateUser, CredentialKind, DeleteCredentialQuery, DeleteUser, DeleteUserCredential,
-    GetAccountUser, Secret, UserCreationRequest,
+    CredentialKind, DeleteCredentialQuery, DeleteUser, DeleteUserCredential, GetAccountUser, Secret,
 };
 use kedge_api::kedge::keys::{CreateKey, Key, KeyRequest};
 use kedge_api::kedge::roles::{PutRole, RoleRequest};
@@ -200,9 +196,7 @@ pub(crate) async fn create(
         Kind::Harbor => harbor_role(session, client).await?,
         Kind::Ci | Kind::Kubernetes | Kind::Ecs => args.kind.scope(),
     };
-    // An ordinary user of the admin account has every permission in the key's scope.
-    let is_limited = account == ADMIN_ACCOUNT && role != args.kind.scope();
-    let user = NewUser { account: &account, limited_to: is_limited.then_some(role) };
+    let user = NewUser { account: &account, role };
     let name = match args.name {
         Some(name) => {
             user.create(client, &name).await?;
@@ -211,24 +205,19 @@ pub(crate) async fn create(
         None => create_numbered_user(client, user, &usual).await?,
     };
 
-    // Set `account_only` only for the admin account. A user of any other account has no role
-    // outside that account, and older nodes reject the field.
-    let account_only = account == ADMIN_ACCOUNT;
     let body = KeyRequest {
         name: "integration".to_owned(),
         expires_at,
         description: Some("made by kedgectl integration create".to_owned()),
         scope: Some(args.kind.scope().to_owned()),
-        account_only,
+        account_only: true,
+        valid_in: None,
         username: Some(name.clone()),
         account: Some(account.clone()),
     };
     let set_up = async {
         delete_password(client, &account, &name).await?;
-        if !is_limited {
-            set_role(client, &account, &name, role).await?;
-        }
-        create_key(client, body).await
+        Ok::<Key, Failure>(client.call(CreateKey { body }).await?)
     };
     let key = set_up.await;
     let delete_user = DeleteUser { account_name: account.clone(), username: name.clone() };
@@ -270,23 +259,6 @@ async fn harbor_role(session: &Session, client: &Client) -> Result<&'static str,
         }
         Err(error) => Err(error.into()),
     }
-}
-
-async fn create_key(client: &Client, body: KeyRequest) -> Result<Key, Failure> {
-    let refusal = match client.call(CreateKey { body }).await {
-        Ok(key) => return Ok(key),
-        Err(Error::Refused(refusal)) => refusal,
-        Err(error) => return Err(error.into()),
-    };
-    let is_unsupported = ["account_only", "finalize"].iter().any(|it| refusal.message.contains(it));
-    let failure = Failure::from(Error::Refused(refusal));
-    if !is_unsupported {
-        return Err(failure);
-    }
-    Err(failure.hint(
-        "limiting a key to the admin account requires cluster version 10; finalize the upgrade, \
-         or choose another account with --in",
-    ))
 }
 
 async fn ensure_account(session: &Session, client: &Client, name: &str) -> Result<(), Failure> {
@@ -336,8 +308,7 @@ async fn create_numbered_user(
 #[derive(Clone, Copy)]
 struct NewUser<'a> {
     account: &'a str,
-    /// The only role of a user of the admin account who is not an administrator.
-    limited_to: Option<&'a str>,
+    role: &'a str,
 }
 
 impl NewUser<'_> {
@@ -347,15 +318,9 @@ impl NewUser<'_> {
         let username = name.to_owned();
         let password = Some(Secret::new(kedge_client::fresh_key()?));
 
-        if let Some(role) = self.limited_to {
-            let role = Some(role.to_owned());
-            let body = NewUserRequest { username, password, idp_name: None, role };
-            client.call(CreateUserWithRole { account_name, body }).await?;
-        } else {
-            let body = UserCreationRequest { username, password, user_type: None, idp_name: None };
-            client.call(CreateUser { account_name, body }).await?;
-        }
-        Ok(())
+        let role = Some(self.role.to_owned());
+        let body = NewUserRequest { username, password, idp_name: None, role };
+        client.send(CreateUserWithRole { account_name, body }).await
     }
 }
 
@@ -364,23 +329,5 @@ async fn delete_password(client: &Client, account: &str, name: &str) -> Result<(
     let (account_name, username) = (account.to_owned(), name.to_owned());
     let query = DeleteCredentialQuery { credential_type: CredentialKind::Password };
     client.send(DeleteUserCredential { account_name, username, query }).await?;
-    Ok(())
-}
-
-/// Replaces the user's default role with `role`.
-async fn set_role(client: &Client, account: &str, name: &str, role: &str) -> Result<(), Failure> {
-    let body = RoleMember {
-        username: name.to_owned(),
-        for_account: None,
-        domain_name: Some(account.to_owned()),
-        created_at: None,
-    };
-    client.call(AddRoleUser { role_name: role.to_owned(), body }).await?;
-    let query = DeleteMemberQuery {
-        username: name.to_owned(),
-        for_account: None,
-        domain_name: Some(account.to_owned()),
-    };
-    client.send(DeleteRoleUser { role_name: "full-control".to_owned(), query }).await?;
     Ok(())
 }

@@ -39,7 +39,7 @@ pub(crate) struct Owner {
     /// User who owns the key (default: you)
     #[arg(long, value_name = "NAME")]
     username: Option<String>,
-    /// Account of the user in --username (default: your own); does not limit the key
+    /// Account of the user in --username (default: your own). A new key is valid only in this account
     #[arg(short = 'A', long, alias = "in", value_name = "ACCOUNT")]
     account: Option<String>,
 }
@@ -55,7 +55,7 @@ pub(crate) struct CreateArgs {
     /// users and system settings
     #[arg(long, value_name = "ROLE")]
     scope: Option<String>,
-    /// Make the key valid only in its user's own account, even if that is the admin account
+    /// Make the key valid only in its user's own account
     #[arg(long, requires = "scope")]
     account_only: bool,
     /// Key description
@@ -138,19 +138,20 @@ async fn delete(session: &Session, client: &Client, args: &NameArgs) -> Result<(
 }
 
 async fn create(session: &Session, client: &Client, args: CreateArgs) -> Result<(), Failure> {
-    if args.owner.account.is_some() && args.owner.username.is_none() {
-        session.ui.warn(
-            "--account does not limit the key: without --username, the key has your own \
-                 permissions",
-        );
-    }
+    let named = account_of(session, &args.owner);
+    let is_of_other_user = args.owner.username.is_some();
+
+    // With both flags, the account is that of the key's user.
+    let (account, valid_in) =
+        if args.account_only && is_of_other_user { (named, None) } else { (None, named) };
     let body = KeyRequest {
         name: args.name,
         expires_at: text::until(&args.until).map_err(Failure::usage)?,
         description: args.description,
         scope: args.scope,
-        account_only: args.account_only,
-        account: account_of(session, &args.owner),
+        account_only: args.account_only && valid_in.is_none(),
+        valid_in,
+        account,
         username: args.owner.username,
     };
     let key = client.call(CreateKey { body }).await?;
@@ -169,7 +170,8 @@ async fn create(session: &Session, client: &Client, args: CreateArgs) -> Result<
 
 fn scope(key: &Key) -> String {
     let role = key.scope.as_deref().unwrap_or_default();
-    if key.account_only { format!("{role} (own account only)") } else { role.to_owned() }
+    let account = key.valid_in.as_ref().map(|account| format!("(only in {account})"));
+    format!("{role} {}", account.unwrap_or_default()).trim().to_owned()
 }
 
 fn status(status: ApiKeyStatus) -> Cell {

@@ -1,19 +1,20 @@
 //! `login`, `logout`, `whoami`.
 
 use crate::Session;
-use crate::context::{Config, Connection, Context, join_urls, parse_urls};
+use crate::context::{Config, Connection, Context, KEY_USER, join_urls, parse_urls};
 use crate::environment as env;
 use crate::exit::{Exit, Failure};
 use crate::input;
 use crate::node;
 use crate::output::list::ListOutput;
+use crate::text;
 use base64::Engine as _;
 use clap::Args;
 use kedge_api::anchore::system::Ping;
-use kedge_api::anchore::users::GetUser;
-use kedge_api::kedge::teams::ListTeams;
+use kedge_api::anchore::users::{GetUser, Secret};
+use kedge_api::kedge::sessions::{BeginCliSession, CLI_TOKEN_PREFIX, EndSession, SessionRequest};
 use kedge_artifact::digest::Digest;
-use kedge_client::Client;
+use kedge_client::{Client, Error};
 use std::io::Write;
 use std::path::PathBuf;
 use url::Url;
@@ -38,7 +39,7 @@ pub(crate) struct LoginArgs {
     name: Option<String>,
 }
 
-/// Verifies the credentials with the node, then saves them.
+/// Exchanges the password for the token of a session, and saves that token.
 pub(crate) async fn login(session: &Session, args: LoginArgs) -> Result<Exit, Failure> {
     let flags = session.overrides();
     let mut config = Config::load()?;
@@ -68,36 +69,80 @@ pub(crate) async fn login(session: &Session, args: LoginArgs) -> Result<Exit, Fa
     if cacert.is_none() && !flags.insecure {
         cacert = pin(session, &urls, &name, args.fingerprint.as_deref()).await?;
     }
-    let connection = Connection {
-        urls: urls.clone(),
-        login: Some((username.clone(), password.clone())),
-        account: flags.account.clone(),
-        cacert: cacert.clone(),
-        insecure: flags.insecure,
-    };
-    let client = node::client(connection, session.reliability())?;
-    let user = client.call(GetUser {}).await?;
-    // Nodes cache a directory login only under the user's own name, not as `DOMAIN\user`.
-    let is_qualified = user.idp_name.is_some() && username.contains(['\\', '@']);
-    let username = if is_qualified { user.username.clone() } else { username };
-    let context = Context {
+
+    let mut context = Context {
         url: join_urls(&urls),
-        username: Some(username),
-        password: Some(password),
+        username: None,
+        password: None,
         account: flags.account.clone(),
         cacert,
         insecure: flags.insecure,
     };
-    config.contexts.insert(name.clone(), context);
+    let mut until = String::new();
+    if username == KEY_USER {
+        context.username = Some(username);
+        context.password = Some(password);
+    } else {
+        let body = SessionRequest { username, password };
+        let begun = client(session, &context)?.call(BeginCliSession { body }).await?;
+        until = format!(" until {}", text::date(begun.expires_at));
+        context.username = Some(begun.username);
+        context.password = Some(begun.token);
+    }
+
+    // This also checks an API key, and the access to the account.
+    let user = client(session, &context)?.call(GetUser {}).await?;
+
+    let previous = config.contexts.insert(name.clone(), context);
     config.current = Some(name.clone());
     let path = config.save()?;
+    if let Some(previous) = previous.filter(|it| it.url == join_urls(&urls)) {
+        end_session(session, &previous).await;
+    }
+
     session.ui.note(&format!(
-        "logged in as {} (account {}); context '{name}' is saved in {}",
+        "logged in as {} (account {}){until}; context '{name}' is saved in {}",
         user.username,
         user.account_name,
         path.display()
     ));
     Ok(Exit::Ok)
+}
+
+/// Returns a client that uses nothing but a context.
+fn client(session: &Session, context: &Context) -> Result<Client, Failure> {
+    let connection = Connection {
+        urls: parse_urls(&context.url)?,
+        login: context.username.clone().zip(context.password.clone()),
+        job_login: None,
+        account: context.account.clone(),
+        cacert: context.cacert.clone(),
+        insecure: context.insecure,
+    };
+    node::client(connection, session.reliability())
+}
+
+/// Revokes the token of a context that is being removed.
+pub(super) async fn end_session(session: &Session, context: &Context) {
+    let token = context.password.as_ref().map_or("", Secret::expose);
+    if !token.starts_with(CLI_TOKEN_PREFIX) {
+        return;
+    }
+
+    let end = async {
+        let client = client(session, context)?.in_account("").without_retries();
+        match client.send(EndSession {}).await {
+            // The session has ended already.
+            Err(Error::Refused(refusal)) if refusal.status == 401 => Ok(()),
+            ended => ended.map_err(Failure::from),
+        }
+    };
+    if let Err(failure) = end.await {
+        let cause = failure.message;
+        session
+            .ui
+            .warn(&format!("the saved login was not revoked: {cause}; see 'kedgectl session'"));
+    }
 }
 
 /// Pins self-signed node certificates after the user has verified their fingerprints. Returns the
@@ -113,6 +158,7 @@ async fn pin(
         let connection = Connection {
             urls: vec![url.clone()],
             login: None,
+            job_login: None,
             account: None,
             cacert: None,
             insecure: false,
@@ -205,17 +251,19 @@ fn prompt_username(session: &Session) -> Result<String, Failure> {
     if name.is_empty() { Err(missing()) } else { Ok(name) }
 }
 
-/// Removes the password of the current context.
-pub(crate) fn logout(session: &Session) -> Result<Exit, Failure> {
+/// Revokes and removes the credentials of the current context.
+pub(crate) async fn logout(session: &Session) -> Result<Exit, Failure> {
     let mut config = Config::load()?;
     let name = session.overrides().context.clone().or_else(|| config.current.clone());
     let context = name.as_ref().and_then(|name| config.contexts.get_mut(name));
     let Some(context) = context else {
         return Err(Failure::not_found("not logged in: there is no current context"));
     };
+
+    end_session(session, context).await;
     context.password = None;
     config.save()?;
-    session.ui.note(&format!("removed the password of context '{}'", name.unwrap_or_default()));
+    session.ui.note(&format!("logged out of context '{}'", name.unwrap_or_default()));
     Ok(Exit::Ok)
 }
 
@@ -227,14 +275,9 @@ pub(crate) async fn whoami(session: &Session, output: &ListOutput) -> Result<Exi
         .iter()
         .map(|r| format!("{} in {}", r.role_name, r.domain_name))
         .collect();
-    let account = session.overrides().account.as_ref().unwrap_or(&user.account_name);
-    let has_role =
-        user.unified_roles.iter().any(|it| it.domain_name == *account || it.domain_name == "*");
-    if !has_role && (user.account_name != "admin" || user.kedge_limited) {
-        // Without a role in the account, the node lists only the user's own teams.
-        let teams = client.call(ListTeams {}).await.unwrap_or_default().teams;
-        roles.extend(teams.iter().map(|team| format!("a role in team {}", team.name)));
-    }
+    let in_teams = user.kedge_team_roles.iter();
+    roles.extend(in_teams.map(|it| format!("{} in team {} of {}", it.role, it.team, it.account)));
+
     let facts = vec![
         ("user", user.username.as_str().into()),
         ("account", user.account_name.as_str().into()),

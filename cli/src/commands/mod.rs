@@ -62,6 +62,7 @@ pub(crate) mod sso;
 pub(crate) mod subscription;
 pub(crate) mod system;
 pub(crate) mod team;
+pub(crate) mod trust;
 pub(crate) mod user;
 mod verify;
 pub(crate) mod vex;
@@ -162,6 +163,8 @@ pub(crate) enum Command {
     #[command(subcommand, visible_alias = "keys")]
     Key(key::KeyCommand),
     #[command(subcommand)]
+    Trust(trust::TrustCommand),
+    #[command(subcommand)]
     Admission(admission::AdmissionCommand),
     #[command(subcommand)]
     Agent(agent::AgentCommand),
@@ -219,9 +222,9 @@ pub(crate) async fn run(session: &Session, command: Command) -> Result<Exit, Fai
         Command::Verify(args) => verify::run(session, *args).await,
         Command::Attest(args) => attest::run(session, *args).await,
         Command::Login(args) => login::login(session, args).await,
-        Command::Logout => login::logout(session),
+        Command::Logout => login::logout(session).await,
         Command::Whoami(output) => login::whoami(session, &output).await,
-        Command::Context(command) => context::run(session, command),
+        Command::Context(command) => context::run(session, command).await,
         Command::Image(command) => image::run(session, command).await,
         Command::Asset(command) => asset::run(session, command).await,
         Command::Package(command) => package::run(session, command).await,
@@ -255,6 +258,7 @@ pub(crate) async fn run(session: &Session, command: Command) -> Result<Exit, Fai
         Command::Sso(command) => sso::run(session, command).await,
         Command::Session(command) => sessions::run(session, command).await,
         Command::Key(command) => key::run(session, command).await,
+        Command::Trust(command) => trust::run(session, command).await,
         Command::Admission(command) => admission::run(session, command).await,
         Command::Agent(command) => agent::run(session, command).await,
         Command::Workload(command) => workload::run(session, command).await,

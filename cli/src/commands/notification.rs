@@ -236,14 +236,17 @@ fn status(endpoint: &Target) -> &str {
 }
 
 fn show(session: &Session, output: &ListOutput, endpoint: &Target) -> Result<(), Failure> {
-    let selectors = endpoint.selectors.iter().map(settings::describe_selector);
+    let mut events: Vec<_> = endpoint.selectors.iter().map(settings::describe_selector).collect();
+    if events.is_empty() {
+        events.push("none (only the messages of its teams, saved views and tickets)".to_owned());
+    }
     let response = endpoint.last_answer.as_deref().unwrap_or("- (tests do not change the status)");
     let mut facts: Vec<(&'static str, Cell)> = vec![
         ("endpoint", name(endpoint).into()),
         ("id", endpoint.id.as_str().into()),
         ("kind", endpoint.kind.as_str().into()),
         ("at", at(endpoint).into()),
-        ("events", selectors.collect::<Vec<_>>().join("; ").into()),
+        ("events", events.join("; ").into()),
         ("one message for each", endpoint.pace.every.clone().unwrap_or_default().into()),
         ("status", status(endpoint).into()),
         ("last response", response.into()),

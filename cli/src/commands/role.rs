@@ -238,6 +238,14 @@ async fn revoke(session: &Session, client: &Client, args: RevokeArgs) -> Result<
     client.send(DeleteRoleUser { role_name: args.role.clone(), query }).await?;
     let RevokeArgs { username, role, .. } = args;
     session.ui.note(&format!("{username} no longer has the role {role} in {account}"));
+
+    // The user may keep the same access through another role, or through a group.
+    let query = MembersQuery { account: Some(account), role: None, username: Some(username) };
+    let left = client.call(ListAccountsMembers { query }).await.unwrap_or_default().members;
+    for Member { username, role, account, group, .. } in left {
+        let origin = group.map(|name| format!(", through the group {name}")).unwrap_or_default();
+        session.ui.note(&format!("{username} still has the role {role} in {account}{origin}"));
+    }
     Ok(())
 }
 
@@ -257,10 +265,6 @@ async fn why(session: &Session, client: &Client, args: WhyArgs) -> Result<(), Fa
         names.collect::<Vec<_>>().join(", ")
     };
     let held: Vec<&str> = report.held.iter().map(|member| member.role.as_str()).collect();
-    let roles = match report.roles.is_empty() {
-        true => "none: only members of the admin account have this permission".to_owned(),
-        false => report.roles.join(", "),
-    };
     let mut facts = vec![
         ("user", report.username.as_str().into()),
         ("account", report.account.as_str().into()),
@@ -268,7 +272,7 @@ async fn why(session: &Session, client: &Client, args: WhyArgs) -> Result<(), Fa
         ("allowed", allowed),
         ("because", report.reason.as_str().into()),
         ("has", held.join(", ").into()),
-        ("needs one of", roles.into()),
+        ("needs one of", report.roles.join(", ").into()),
     ];
     facts.extend(report.holders.as_deref().map(|holders| ("granted to", names(holders).into())));
     args.output.object(session.out, "AccessReport", &report, facts)

@@ -14,8 +14,9 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 const NOTES: &str = "\
-kedge verifies signatures and attestations against these signers, and applies the VEX documents and
-SBOMs that they attach to images. To require a signature, use the 'signatures' policy gate.";
+kedge verifies signatures and attestations against these signers, and applies the SBOMs that they
+attach to images. Their VEX documents apply only with --trusted-for vex.
+To require a signature, use the 'signatures' policy gate.";
 
 const METHOD_MISSING: &str =
     "pass either --key, or --certificate-identity and --certificate-oidc-issuer";
@@ -70,12 +71,21 @@ pub(crate) struct SignerFlags {
     /// Require a transparency log entry for signatures made with the key
     #[arg(long)]
     require_log: bool,
-    /// Trust the signer only for these kinds of attachment; other includes verdicts (default: all)
+    /// Trust the signer only for these kinds of attachment; other includes verdicts (default: all
+    /// except vex, which hides findings)
     #[arg(long, value_name = "KINDS", value_delimiter = ',', value_parser = Kind::SIGNABLE.map(Kind::as_str))]
     trusted_for: Option<Vec<String>>,
 }
 
 impl SignerFlags {
+    /// Makes all kinds the default, for a command that hides no findings.
+    pub(crate) fn default_to_all_kinds(&mut self) {
+        if *self != Self::default() {
+            self.trusted_for
+                .get_or_insert_with(|| Kind::SIGNABLE.map(|it| it.as_str().to_owned()).into());
+        }
+    }
+
     /// Reads and validates the signer. Returns `None` if no flag is set.
     pub(crate) fn read(&self, name: &str) -> Result<Option<attestation::Signer>, Failure> {
         if *self == Self::default() {
@@ -138,21 +148,21 @@ pub(crate) async fn run(session: &Session, command: SignerCommand) -> Result<Exi
     Ok(Exit::Ok)
 }
 
-async fn add(session: &Session, AddArgs { name, flags, output }: AddArgs) -> Result<(), Failure> {
-    let signer = flags.read(&name)?.ok_or_else(|| Failure::usage(METHOD_MISSING))?;
+async fn add(
+    session: &Session,
+    AddArgs { name, mut flags, output }: AddArgs,
+) -> Result<(), Failure> {
+    let read =
+        |flags: &SignerFlags| flags.read(&name)?.ok_or_else(|| Failure::usage(METHOD_MISSING));
+    read(&flags)?;
+
     let client = session.client()?;
     let known = client.call(ListSigners {}).await?.signers.into_iter().find(|it| it.name == name);
-    // Rotating a key must not widen its trust by accident.
-    if let Some(kinds) = known.as_ref().and_then(|it| it.trusted_for.as_ref())
-        && flags.trusted_for.is_none()
-    {
-        let what = format!("signer {name} is trusted only for {}", kinds.join(", "));
-        let hint = format!(
-            "pass --trusted-for {} to keep this limit, or list other kinds",
-            kinds.join(",")
-        );
-        return Err(Failure::usage(what).hint(hint));
-    }
+
+    // Rotating a key must not change what it is trusted for.
+    flags.trusted_for = flags.trusted_for.or_else(|| known.as_ref()?.trusted_for.clone());
+    let signer = read(&flags)?;
+
     if known.as_ref().is_some_and(|known| known.require_log) && !flags.require_log {
         session.ui.warn(&format!(
             "signer {name} will no longer require a transparency log entry; pass --require-log to \

@@ -61,8 +61,8 @@ pub(crate) struct CommonArgs {
     /// Text of the login button (default: the provider name)
     #[arg(long, value_name = "TEXT")]
     label: Option<String>,
-    /// Create users in this account at first login (default: only existing users can log in). In
-    /// admin, every user becomes an administrator: use another account, and --group for roles
+    /// Create users in this account at first login (default: only existing users can log in).
+    /// They get their roles from --group
     #[arg(long, value_name = "ACCOUNT")]
     new_users: Option<String>,
     /// Map a provider group to a kedge user group (repeatable)

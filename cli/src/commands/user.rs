@@ -61,7 +61,7 @@ pub(crate) struct PasswordArgs {
     /// Account of the user (default: your own)
     #[arg(short = 'A', long, alias = "in", value_name = "ACCOUNT")]
     account: Option<String>,
-    /// Grant only this role (repeatable; default: full-control if you have it; none with --sso)
+    /// Grant this role (repeatable; default: none)
     #[arg(long, value_name = "ROLE")]
     role: Vec<String>,
     /// Read the password from standard input
@@ -138,20 +138,19 @@ fn new_password(
 async fn add(session: &Session, client: &Client, args: PasswordArgs) -> Result<(), Failure> {
     let PasswordArgs { username, account: named, role, password_stdin, sso, output } = args;
     let question = format!("password for the new user {username}");
-    let has_role = !role.is_empty();
-    let read = || new_password(session, password_stdin, &username, &question, has_role);
+    let is_anchore_default = anchorectl::is_invoked() && role.is_empty();
+    let read = || new_password(session, password_stdin, &username, &question, !is_anchore_default);
     let password = sso.is_none().then(read).transpose()?;
     let account_name = account(session, client, named).await?;
     let mut roles = role.into_iter();
-    let has_default = anchorectl::is_invoked() && account_name != ADMIN_ACCOUNT;
+    let has_default = is_anchore_default && account_name != ADMIN_ACCOUNT;
     let role = roles.next().or_else(|| has_default.then(|| "read-write".to_owned()));
     // A misspelled role must not leave a user with only some of the roles.
     for role_name in roles.clone() {
         client.send(GetRole { role_name }).await?;
     }
-    // A role needs the native route. An older node would ignore a role field on the v2 route and
-    // grant full control.
-    let mut user = if role.is_some() {
+    // As in Anchore, AnchoreCTL's users of `admin` are administrators.
+    let mut user = if role.is_some() || !is_anchore_default {
         let body = NewUserRequest { username, password, idp_name: sso, role };
         client.call(CreateUserWithRole { account_name, body }).await?
     } else {
@@ -159,7 +158,7 @@ async fn add(session: &Session, client: &Client, args: PasswordArgs) -> Result<(
         let body = UserCreationRequest { username, password, user_type, idp_name: sso };
         client.call(CreateUser { account_name, body }).await?
     };
-    session.ui.note(&granted(&user, has_role));
+    session.ui.note(&granted(&user, !is_anchore_default));
     for role in roles {
         let User { username, account_name, .. } = user;
         let account = Some(account_name.clone());
@@ -173,7 +172,7 @@ async fn add(session: &Session, client: &Client, args: PasswordArgs) -> Result<(
 fn granted(user: &User, was_chosen: bool) -> String {
     let User { username, account_name, unified_roles, kedge_limited, .. } = user;
     if account_name == ADMIN_ACCOUNT && !kedge_limited {
-        return format!("granted {username} full access to every account, as a member of admin");
+        return format!("granted {username} administrator, with full access to every account");
     }
     let Some(role) = unified_roles.first().map(|role| &role.role_name) else {
         let quoted = crate::text::shell(username);
@@ -201,9 +200,7 @@ async fn set_password(session: &Session, client: &Client, args: SetArgs) -> Resu
     let _: AccessCredential = client.json(&response)?;
     session.ui.note(&format!("set the password of {whose}"));
     if args.username.is_none() {
-        session.ui.note(
-            "saved contexts still have the old password; run 'kedgectl login' to update them",
-        );
+        session.ui.note("this ended your saved logins; run 'kedgectl login' again");
     }
     Ok(())
 }
@@ -234,11 +231,6 @@ fn roles(user: &User) -> String {
         user.unified_roles.iter().map(|r| format!("{}@{}", r.role_name, r.domain_name)).collect();
     let in_teams = user.kedge_team_roles.iter();
     roles.extend(in_teams.map(|held| format!("{}@{}/{}", held.role, held.account, held.team)));
-
-    // An SSO user in this account has every permission without holding a role.
-    if user.account_name == ADMIN_ACCOUNT && user.idp_name.is_some() {
-        roles.insert(0, "administrator".to_owned());
-    }
     roles.join(" ")
 }
 

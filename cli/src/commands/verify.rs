@@ -81,8 +81,9 @@ pub(super) async fn select_platform(
     Ok((image.manifest.expect("an image in a registry has a manifest").digest, image.index))
 }
 
-pub(crate) async fn run(session: &Session, args: VerifyArgs) -> Result<Exit, Failure> {
+pub(crate) async fn run(session: &Session, mut args: VerifyArgs) -> Result<Exit, Failure> {
     let reference = registry_reference(&args.image)?;
+    args.trust.signer.default_to_all_kinds();
     let signers = args.trust.read()?;
     // Without a local database, the built-in trusted root applies.
     let dataset = signers.need_public_root().then(|| args.database.open().ok()).flatten();

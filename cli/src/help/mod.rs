@@ -60,7 +60,10 @@ pub(crate) const GROUPS: [(&str, &[&str]); 8] = [
             "event",
         ],
     ),
-    ("Access control", &["account", "user", "role", "group", "key", "sso", "session", "audit"]),
+    (
+        "Access control",
+        &["account", "user", "role", "group", "key", "trust", "sso", "session", "audit"],
+    ),
     ("Operations", &["cluster", "system", "config", "migrate", "job", "doctor", "install"]),
     ("Other", &["version", "completion", "help"]),
 ];

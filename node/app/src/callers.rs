@@ -26,6 +26,7 @@ pub(crate) struct KeyLogin {
     pub(crate) key: ApiKey,
     /// The part of the user's permissions that the key has.
     pub(crate) scope: Scope,
+    pub(crate) only_account: Option<AccountName>,
     pub(crate) login: Arc<Login>,
 }
 

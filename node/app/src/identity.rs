@@ -23,7 +23,7 @@ pub enum Scope {
     Key,
     /// Only permissions that this role also has, and none that grant access to others.
     Role(Role),
-    /// Only this role's permissions, only in the user's own account, and no user management.
+    /// Only this role's permissions, only in [`Identity::only_account`], and no user management.
     AccountRole(Role),
 }
 
@@ -48,6 +48,8 @@ pub struct Identity {
     /// The account the request acts in.
     pub account: AccountName,
     pub scope: Scope,
+    /// The only account in which the API key is valid.
+    pub only_account: Option<AccountName>,
     /// Identifies the API key with which the user logged in.
     pub key_hash: Option<[u8; 32]>,
     /// Whether the user has every permission in every account. The scope still applies.
@@ -59,16 +61,13 @@ pub struct Identity {
 impl Identity {
     /// Returns true if the login's scope includes the permission in this account.
     pub(crate) fn is_in_scope(&self, account: &AccountName, permission: Permission) -> bool {
-        self.scope.permits(permission) && !(self.is_account_only() && *account != self.home)
+        self.scope.permits(permission)
+            && self.only_account.as_ref().is_none_or(|only| only == account)
     }
 
     /// Returns true if the login is valid in every account.
     pub(crate) fn reaches_all_accounts(&self) -> bool {
-        self.is_administrator && !self.is_account_only()
-    }
-
-    pub(crate) fn is_account_only(&self) -> bool {
-        matches!(self.scope, Scope::AccountRole(_))
+        self.is_administrator && self.only_account.is_none()
     }
 
     pub(crate) fn caller(&self) -> Caller {
@@ -105,7 +104,7 @@ pub(crate) fn out_of_scope(scope: Scope, domain: &str, permission: Permission) -
         Scope::User | Scope::Key => String::new(),
         Scope::Role(role) => format!("; this API key is limited to the role {}", role.as_str()),
         Scope::AccountRole(role) => {
-            format!("; this API key is limited to the role {} in its own account", role.as_str())
+            format!("; this API key is limited to the role {} in one account", role.as_str())
         }
     };
     let text = format!(
@@ -143,6 +142,7 @@ impl Login {
             home: user.account.clone(),
             account: user.account.clone(),
             scope: Scope::User,
+            only_account: None,
             key_hash: None,
             is_administrator: self.is_administrator,
             team_route: None,

@@ -165,6 +165,7 @@ mod tests {
             home: "home".into(),
             account: account.into(),
             scope: Scope::User,
+            only_account: None,
             key_hash: None,
             is_administrator: false,
             team_route: None,

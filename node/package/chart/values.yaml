@@ -44,6 +44,8 @@ tlsSecret: ""
 # ClusterIP, NodePort or LoadBalancer. Empty: ClusterIP.
 serviceType: ""
 serviceAnnotations: {}
+# Accept a NodePort, LoadBalancer or Ingress without a TLS secret, such as behind a proxy that adds TLS.
+allowHttp: false
 # Host name of the Ingress. Empty: no Ingress.
 ingressHost: ""
 ingressClass: ""

@@ -16,6 +16,7 @@ pub mod advisory;
 pub mod anchore;
 pub mod attachment;
 pub mod attestation;
+pub mod credentials;
 pub mod digest;
 pub mod distro;
 pub mod encoding;

@@ -74,11 +74,13 @@ pub enum Role {
     VulnAnnotatorEditor,
     /// Only a scope of API keys. It cannot be granted.
     ReadAll,
+    /// Has every permission in every account. It is granted in `admin`, to users of `admin`.
+    Administrator,
 }
 
 impl Role {
     /// The roles that can be granted.
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 9] = [
         Self::FullControl,
         Self::AccountUserAdmin,
         Self::ReadWrite,
@@ -87,6 +89,7 @@ impl Role {
         Self::ImageAnalyzer,
         Self::VulnAnnotatorViewer,
         Self::VulnAnnotatorEditor,
+        Self::Administrator,
     ];
 
     /// Returns the name used in the API.
@@ -102,6 +105,7 @@ impl Role {
             Self::VulnAnnotatorViewer => "vuln-annotator-viewer",
             Self::VulnAnnotatorEditor => "vuln-annotator-editor",
             Self::ReadAll => "read-all",
+            Self::Administrator => "administrator",
         }
     }
 
@@ -123,6 +127,7 @@ impl Role {
             Self::VulnAnnotatorViewer => "View vulnerability annotations",
             Self::VulnAnnotatorEditor => "View and change vulnerability annotations",
             Self::ReadAll => "View everything, including users and system settings",
+            Self::Administrator => "Full access to every account and to the system",
         }
     }
 }

@@ -24,6 +24,12 @@ pub const LEVEL: u32 = 7;
 /// group changes.
 pub const RETENTION_SINCE: u32 = 10;
 
+/// The first cluster version whose records have [`FieldChange`]s, and reach notification endpoints.
+pub const CHANGES_LEVEL: u32 = 28;
+
+/// Starts the event type of a record in a notification. The operation follows.
+pub const EVENT_PREFIX: &str = "audit.";
+
 /// The request behind a change.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Origin {
@@ -58,13 +64,63 @@ pub struct AuditRecord {
     pub outcome: String,
     /// Hash of the previous record; zeros for the first.
     pub previous: [u8; 32],
+    pub changes: Vec<FieldChange>,
+}
+
+/// One field of a stored object, before and after a request.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FieldChange {
+    /// The kind and the name, such as `team shop in acme`.
+    pub object: String,
+    pub field: String,
+    /// Empty if the field had no value.
+    pub before: String,
+    /// Empty if the field no longer has a value.
+    pub after: String,
+}
+
+/// An [`AuditRecord`] before [`CHANGES_LEVEL`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AuditRecordV1 {
+    number: u64,
+    at: Timestamp,
+    user: String,
+    account: AccountName,
+    origin: Origin,
+    subject: String,
+    outcome: String,
+    previous: [u8; 32],
+}
+
+impl From<AuditRecordV1> for AuditRecord {
+    fn from(old: AuditRecordV1) -> Self {
+        let AuditRecordV1 { number, at, user, account, origin, subject, outcome, previous } = old;
+        Self { number, at, user, account, origin, subject, outcome, previous, changes: Vec::new() }
+    }
+}
+
+impl From<&AuditRecord> for AuditRecordV1 {
+    fn from(record: &AuditRecord) -> Self {
+        let AuditRecord {
+            number,
+            at,
+            user,
+            account,
+            origin,
+            subject,
+            outcome,
+            previous,
+            changes: _,
+        } = record.clone();
+        Self { number, at, user, account, origin, subject, outcome, previous }
+    }
 }
 
 impl AuditRecord {
     /// Returns the hash that the next record stores in `previous`.
     #[must_use]
     pub fn hash(&self) -> Digest {
-        hash(&[
+        let fields = [
             &Digest::from_bytes(self.previous).to_string(),
             &self.number.to_string(),
             &self.at.to_string(),
@@ -76,7 +132,11 @@ impl AuditRecord {
             &self.origin.path,
             &self.subject,
             &self.outcome,
-        ])
+        ];
+        let changes =
+            self.changes.iter().flat_map(|it| [&it.object, &it.field, &it.before, &it.after]);
+
+        hash(&fields.into_iter().chain(changes).map(String::as_str).collect::<Vec<_>>())
     }
 }
 

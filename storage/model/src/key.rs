@@ -4,6 +4,7 @@
 use crate::account::Role;
 use crate::command::Needs;
 use crate::command::entities::Rules;
+use crate::tokens::AccountName;
 use kedge_artifact::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -15,6 +16,9 @@ pub const ACCOUNT_ONLY_LEVEL: u32 = 10;
 
 /// The first cluster version with the scope [`Role::ReadAll`].
 const READ_ALL_LEVEL: u32 = 26;
+
+/// The first cluster version with keys for any one account, and with the last use of users.
+pub const IN_ACCOUNT_LEVEL: u32 = 28;
 
 /// An API key. Its value is shown once at creation and never stored.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -90,6 +94,19 @@ pub enum Change {
         scope: Role,
         expires_at: Timestamp,
     },
+    /// Create a key that is valid only in `account`.
+    CreateInAccount {
+        user: String,
+        name: String,
+        description: String,
+        /// SHA-256 of the value.
+        hash: [u8; 32],
+        scope: Option<Role>,
+        expires_at: Timestamp,
+        account: AccountName,
+    },
+    /// Records the times at which users were authenticated without a key; at most `KEYS_USED_MAX`.
+    LoggedIn(Vec<(String, Timestamp)>),
 }
 
 /// The result of a [`Change`].
@@ -105,14 +122,18 @@ impl Rules for Change {
             // Users may manage their own keys.
             Self::Create { .. }
             | Self::CreateAccountOnly { .. }
+            | Self::CreateInAccount { .. }
             | Self::Update { .. }
             | Self::Revoke { .. }
             | Self::Delete { .. } => Needs::Row,
-            Self::Used(_) => Needs::Node,
+            Self::Used(_) | Self::LoggedIn(_) => Needs::Node,
         }
     }
 
     fn level(&self) -> u32 {
+        if matches!(self, Self::CreateInAccount { .. } | Self::LoggedIn(_)) {
+            return IN_ACCOUNT_LEVEL;
+        }
         if let Self::Create { scope: Some(Role::ReadAll), .. }
         | Self::CreateAccountOnly { scope: Role::ReadAll, .. } = self
         {

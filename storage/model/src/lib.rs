@@ -84,6 +84,7 @@ pub mod team;
 pub mod team_role;
 pub mod tokens;
 pub mod triage;
+pub mod trust;
 pub mod uuid;
 pub mod verdict;
 pub mod vex;

@@ -1,6 +1,6 @@
-//! Users of the account `admin` who have only the permissions of their roles.
+//! Creates users of the account `admin` without a role.
 //!
-//! All other users of that account are administrators, whatever their roles.
+//! Before cluster version 28, all other users of that account were administrators.
 
 use crate::account::User;
 use crate::command::Needs;
@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 /// The first cluster version that supports these commands.
 pub const LEVEL: u32 = 14;
 
-/// Marks a user as limited until the user is deleted.
+/// Before cluster version 28, marks a user of `admin` who is not an administrator.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LimitedUser {
     pub name: String,

@@ -154,7 +154,15 @@ pub const KEY_MS_MAX: i64 = 366 * 24 * 3_600_000;
 pub const KEYS_USED_MAX: usize = 100;
 /// Concurrent sessions per user. At the limit, a new session ends the oldest session.
 pub const SESSIONS_MAX: usize = 20;
-/// Longest session lifetime: a working day.
+/// Sessions of `kedgectl login` per user. Parallel pipelines may each log in as the same user.
+pub const CLI_SESSIONS_MAX: usize = 500;
+/// Lifetime of a session of `kedgectl login`, which is the default lifetime of an API key.
+pub const CLI_SESSION_MS: i64 = 90 * 86_400_000;
+/// Trust rules in a cluster: one for each repository of a large company.
+pub const TRUST_RULES_MAX: usize = 5_000;
+/// Bytes of the texts of a trust rule. A CA certificate and a few RSA keys take about 5 KiB.
+pub const TRUST_RULE_BYTES_MAX: usize = 24 << 10;
+/// Longest lifetime of a browser session: a working day.
 pub const SESSION_MS_MAX: i64 = 12 * 3_600_000;
 /// Session idle timeout.
 pub const SESSION_IDLE_MS: i64 = 3_600_000;
@@ -181,6 +189,10 @@ pub const AUDIT_RETENTION_MAX: u64 = 1_000_000;
 pub const EVENT_RETENTION_MAX: u64 = 200_000;
 /// Bytes of a text in an audit record.
 pub const AUDIT_TEXT_BYTES_MAX: usize = 256;
+/// Bytes of a value in an audit record's changes. The permissions of the largest role fit.
+pub const AUDIT_VALUE_BYTES_MAX: usize = 3 << 10;
+/// Bytes of all changes in an audit record, which must fit in one row.
+pub const AUDIT_CHANGES_BYTES_MAX: usize = 16 << 10;
 /// Rejected requests per command.
 pub const ATTEMPTS_MAX: usize = 100;
 /// Daily counts kept per account: over two years, for year-over-year comparisons.

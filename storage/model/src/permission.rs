@@ -12,7 +12,7 @@ enum Group {
     Read,
     Write,
     Users,
-    /// System-wide; only for members of the admin account.
+    /// System-wide; only for administrators.
     System,
 }
 
@@ -360,7 +360,7 @@ impl Permission {
         )
     }
 
-    /// Returns true for system-wide permissions, which only members of the admin account have.
+    /// Returns true for system-wide permissions, which only administrators have.
     #[must_use]
     pub const fn is_system_wide(self) -> bool {
         matches!(self.group(), Group::System)
@@ -379,6 +379,7 @@ impl Role {
     pub fn permits(self, permission: Permission) -> bool {
         let group = permission.group();
         match self {
+            Self::Administrator => true,
             Self::FullControl => group != Group::System,
             Self::AccountUserAdmin => group == Group::Users,
             Self::ReadWrite => matches!(group, Group::Read | Group::Write),

@@ -16,6 +16,9 @@ use serde::{Deserialize, Serialize};
 /// The first cluster version that supports these commands.
 const LEVEL: u32 = 7;
 
+/// The first cluster version in which [`Role::Administrator`] determines who is an administrator.
+pub const ADMINISTRATOR_LEVEL: u32 = 28;
+
 /// The expiry of a grant that never expires.
 pub const FOREVER: Timestamp = Timestamp(i64::MAX);
 
@@ -100,6 +103,7 @@ pub struct Profile {
     pub team_roles: Vec<TeamRole>,
     pub provider: Option<String>,
     pub is_administrator: bool,
+    pub has_trust_rule: bool,
 }
 
 /// The commands of this module.
@@ -136,7 +140,8 @@ impl Rules for Change {
     }
 
     fn level(&self) -> u32 {
-        LEVEL
+        let (Self::Grant { role, .. } | Self::Revoke { role, .. }) = self;
+        if *role == Role::Administrator { ADMINISTRATOR_LEVEL } else { LEVEL }
     }
 
     fn allowed_when_disk_full(&self) -> bool {

@@ -40,6 +40,12 @@ impl NodeKey {
     const CLUSTER_PURPOSE: &'static [u8] = b"kedge cluster secret";
     const EXPORT_PURPOSE: &'static [u8] = b"kedge node key";
 
+    /// See [`AccountKey::derive`].
+    #[must_use]
+    pub fn derive(&self, purpose: &str) -> Zeroizing<[u8; KEY_BYTES]> {
+        self.0.derive(purpose)
+    }
+
     /// Reads the key. Fails if it is missing, has the wrong size or cannot be made private.
     pub fn open(path: &Path) -> Result<Self, SecretError> {
         let exposed = |mode| SecretError::Exposed { path: path.to_owned(), mode };

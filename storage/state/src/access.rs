@@ -3,7 +3,7 @@
 
 use crate::apply::{self, Work};
 use crate::row::{self, StateError, at};
-use crate::{limited_user, provider, role, version};
+use crate::{administrator, provider, role, version};
 use kedge_artifact::time::Timestamp;
 use kedge_model::account::{Account, AccountState, User};
 use kedge_model::message;
@@ -124,10 +124,7 @@ pub fn check_open(
 }
 
 /// Returns a user who exists and is not locked out.
-pub(crate) fn enabled_user(
-    view: &dyn View,
-    name: &str,
-) -> Result<Result<User, Rejection>, StateError> {
+pub fn enabled_user(view: &dyn View, name: &str) -> Result<Result<User, Rejection>, StateError> {
     let Some(user) = row::get::<User>(view, at::user(name))? else {
         return Ok(Err(Rejection::of(RejectionCode::UserNotFound, message::caller_not_found())));
     };
@@ -169,7 +166,7 @@ pub fn check(
         Ok(user) => user,
         Err(rejection) => return Ok(Err(rejection)),
     };
-    if limited_user::is_administrator(view, &user)? {
+    if administrator::is_administrator(view, &user)? {
         return Ok(Ok(FOREVER));
     }
     let permission = effective(view, permission)?;

@@ -4,8 +4,8 @@ use crate::apply::{Result, Work, reject};
 use crate::job::{self, queue};
 use crate::row::{self, StateError, at};
 use crate::{
-    annotation, event, group, key, limited_user, notification, own_role, provider, role, session,
-    team_role, user,
+    administrator, annotation, event, group, key, limited_user, notification, own_role, provider,
+    role, session, team_role, trust, user,
 };
 use kedge_artifact::digest::Digest;
 use kedge_artifact::time::Timestamp;
@@ -252,6 +252,8 @@ fn withdraw_jobs(work: &mut Work<'_, '_>, name: &AccountName, limit: usize) -> R
 
 /// Removes a user with all their credentials and grants.
 pub(crate) fn remove_user(work: &mut Work<'_, '_>, user: &User) -> Result<()> {
+    administrator::check_not_last(work, user)?;
+
     row::delete(&mut work.txn, at::user(&user.name))?;
     row::delete(&mut work.txn, at::users_of(&user.account).text(&user.name))?;
     key::forget_user(work, &user.name)?;
@@ -260,6 +262,7 @@ pub(crate) fn remove_user(work: &mut Work<'_, '_>, user: &User) -> Result<()> {
     group::forget_user(work, &user.name)?;
     provider::forget_user(work, &user.name)?;
     limited_user::forget_user(work, &user.name)?;
+    trust::forget_user(work, &user.name)?;
     team_role::forget_holder(work, &Holder::User(user.name.clone()))?;
     role::forget_user(work, &user.name)
 }

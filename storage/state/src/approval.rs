@@ -11,7 +11,7 @@ use kedge_model::approval::{Answer, Change, DeletedImages, HeldChange, LEVEL, Re
 use kedge_model::cluster::OWN_ANALYSIS_LEVEL;
 use kedge_model::command::AddImage;
 use kedge_model::event::EventLevel;
-use kedge_model::image::{AnalysisResult, Image};
+use kedge_model::image::{AnalysisResult, Image, Tag};
 use kedge_model::limits::{
     APPROVAL_REQUESTS_MAX, DECISION_STEP_BYTES_MAX, DELETED_IMAGES_KEPT_MAX,
 };
@@ -27,6 +27,9 @@ rows! {
     Settings => ApprovalSettings, 1, "approval settings", [];
     DeletedImages => DeletedImages, 1, "deleted images", [];
 }
+
+/// The first cluster version in which an import under a new tag needs approval too.
+const REPOSITORY_LEVEL: u32 = 28;
 
 type Read<T> = std::result::Result<T, StateError>;
 
@@ -208,7 +211,7 @@ pub(crate) fn protects_analysis(work: &Work<'_, '_>, image: &Image) -> Read<bool
     }
 }
 
-/// Returns true if an import would give a tag that nodes analyze an image that no node has seen. Such
+/// Returns true if an import would give a repository that nodes analyze an image that no node has seen. Such
 /// an import can name any digest.
 pub(crate) fn protects_tag(work: &Work<'_, '_>, image: &Image, command: &AddImage) -> Read<bool> {
     let AddImage { account, registry, repository, tag: name, .. } = command;
@@ -216,8 +219,18 @@ pub(crate) fn protects_tag(work: &Work<'_, '_>, image: &Image, command: &AddImag
         return Ok(false);
     }
 
-    let known = tag::tag(&work.txn, account, registry, repository, name)?;
-    for (digest, _) in known.map(|tag| tag.history).unwrap_or_default() {
+    let mut history = tag::tag(&work.txn, account, registry, repository, name)?
+        .map(|it| it.history)
+        .unwrap_or_default();
+
+    // Under any tag, a new build supersedes the others of its repository, and closes their findings.
+    if work.knows(REPOSITORY_LEVEL) {
+        let tags =
+            row::all::<Tag>(&work.txn, &row::at::repository_tags(account, registry, repository))?;
+        history.extend(tags.into_iter().filter_map(|tag| tag.history.first().copied()));
+    }
+
+    for (digest, _) in history {
         let result = image::brief(&work.txn, account, &digest)?.and_then(|image| image.result);
         if result.is_some_and(|result| !result.is_imported()) {
             return Ok(true);

@@ -1,9 +1,10 @@
 //! The audit log: numbered records, each of which includes the hash of the previous record.
 //!
 //! A record's *origin* identifies the HTTP request, and its *subject* names the changed object if
-//! the request path does not. `groups` builds the subjects of group changes, and `retention` prunes
-//! old records.
+//! the request path does not. `changes` lists the changed fields, `groups` builds the subjects of group
+//! changes, and `retention` prunes old records.
 
+mod changes;
 mod groups;
 mod retention;
 
@@ -19,10 +20,11 @@ use kedge_model::application;
 use kedge_model::approval;
 use kedge_model::archive;
 use kedge_model::audit::{
-    Answer, Attempt, AuditRecord, Change, Origin, RETENTION_SINCE, Retention,
+    Answer, Attempt, AuditRecord, AuditRecordV1, CHANGES_LEVEL, Change, FieldChange, Origin,
+    RETENTION_SINCE, Retention,
 };
 use kedge_model::command::entities::Change as Entity;
-use kedge_model::command::{Command, Entry, Outcome, Response};
+use kedge_model::command::{Command, Outcome, Response};
 use kedge_model::decision;
 use kedge_model::exception;
 use kedge_model::group;
@@ -42,11 +44,11 @@ use kedge_model::role;
 use kedge_model::scan;
 use kedge_model::source;
 use kedge_model::tokens::{AccountName, Caller};
-use kedge_model::{exposure, history};
-use kedge_storage::kv::{Txn, View, prefix_end};
+use kedge_model::{exposure, history, trust};
+use kedge_storage::kv::{View, prefix_end};
 
 rows! {
-    AuditRecord => Audit, 1, "audit record", [];
+    AuditRecord => Audit, 2, "audit record", [], earlier [1: AuditRecordV1 => CHANGES_LEVEL];
     Retention => System, 1, "retention", [];
 }
 
@@ -73,6 +75,22 @@ pub fn after(
     Ok(found.into_iter().map(|(_, record)| record).collect())
 }
 
+/// Returns the number of the last record before `time`, or 0. Records are ordered by time, except that a
+/// rejection may be written a few seconds late.
+pub fn last_before(view: &dyn View, time: Timestamp) -> std::result::Result<u64, StateError> {
+    let mut low = 0;
+    let mut high = newest(view)?.map_or(0, |record| record.number);
+
+    while low < high {
+        let middle = low + (high - low) / 2;
+        match after(view, middle, 1)?.pop().filter(|record| record.at < time) {
+            Some(record) => low = record.number,
+            None => high = middle,
+        }
+    }
+    Ok(low)
+}
+
 /// The content of a record to append.
 struct RecordDraft<'a> {
     at: Timestamp,
@@ -81,10 +99,11 @@ struct RecordDraft<'a> {
     origin: &'a Origin,
     subject: String,
     outcome: &'a str,
+    changes: Vec<FieldChange>,
 }
 
-fn append(txn: &mut Txn<'_>, fact: RecordDraft<'_>) -> std::result::Result<(), StateError> {
-    let previous = newest(txn)?;
+fn append(work: &mut Work<'_, '_>, fact: RecordDraft<'_>) -> Result<()> {
+    let previous = newest(&work.txn)?;
     let short = |text: &str| cut(text, AUDIT_TEXT_BYTES_MAX);
     let record = AuditRecord {
         number: previous.as_ref().map_or(1, |previous| previous.number + 1),
@@ -100,8 +119,11 @@ fn append(txn: &mut Txn<'_>, fact: RecordDraft<'_>) -> std::result::Result<(), S
         subject: short(&fact.subject),
         outcome: short(fact.outcome),
         previous: previous.map_or([0; 32], |previous| *previous.hash().as_bytes()),
+        changes: fact.changes,
     };
-    row::put(txn, at::audit_record(record.number), &record)
+
+    row::put(&mut work.txn, at::audit_record(record.number), &record)?;
+    crate::notification::audit::forward(work, &record)
 }
 
 /// Records a change that the cluster made by itself.
@@ -112,17 +134,53 @@ pub(crate) fn record_own(
     subject: String,
 ) -> Result<()> {
     let origin = &Origin { operation: operation.to_owned(), ..Origin::default() };
-    let draft = RecordDraft { at: work.at(), user: "", account, origin, subject, outcome: "done" };
-    Ok(append(&mut work.txn, draft)?)
+    let draft = RecordDraft {
+        at: work.at(),
+        user: "",
+        account,
+        origin,
+        subject,
+        outcome: "done",
+        changes: Vec::new(),
+    };
+    append(work, draft)
 }
 
-/// Records a requested change and its outcome.
+/// Records a command that has a request, or in which an identity provider changed a user. `work` has
+/// the command's writes, and `before` is the state without them.
 pub(crate) fn record(
-    txn: &mut Txn<'_>,
-    entry: &Entry,
-    (origin, subject): (&Origin, String),
+    work: &mut Work<'_, '_>,
+    before: &dyn View,
+    origin: Option<&Origin>,
+    command: &Command,
     outcome: &Outcome,
-) -> std::result::Result<(), StateError> {
+) -> Result<()> {
+    let entity = if let Command::Entity(change) = command { Some(&**change) } else { None };
+    let is_from_provider = matches!(
+        entity,
+        Some(Entity::Provider(provider::Change::LogIn(_) | provider::Change::Checked(_)))
+    );
+
+    let mut changes = Vec::new();
+    if work.knows(CHANGES_LEVEL) && (origin.is_some() || is_from_provider) {
+        let states = changes::States { before, after: &work.txn };
+        let is_of_subscription = matches!(entity, Some(Entity::Subscription(_)));
+        changes = changes::of(states, work.txn.batch(), is_of_subscription)?;
+    }
+
+    // Logins are routine records, but retention must keep new users and groups.
+    let synced = (is_from_provider && !changes.is_empty()).then(|| Origin {
+        operation: "sync_user".to_owned(),
+        ..origin.cloned().unwrap_or_default()
+    });
+    let Some(origin) = synced.as_ref().or(origin) else { return Ok(()) };
+
+    let mut subject = subject(before, work.level, command, outcome)?;
+    if let Some(first) = changes.first().filter(|_| subject.is_empty()) {
+        subject.clone_from(&first.object);
+    }
+
+    let entry = work.entry;
     let no_account = AccountName(String::new());
     let (user, account) = match &entry.caller {
         Caller::User { user, account } => (user.as_str(), account),
@@ -132,11 +190,11 @@ pub(crate) fn record(
         Ok(_) => "done",
         Err(rejection) => rejection.code.as_str(),
     };
-    append(txn, RecordDraft { at: entry.at, user, account, origin, subject, outcome })
+    append(work, RecordDraft { at: entry.at, user, account, origin, subject, outcome, changes })
 }
 
-/// The subject of a command's record. `before` is the state without the command's writes.
-pub(crate) fn subject(
+/// The subject of a command's record.
+fn subject(
     before: &dyn View,
     level: u32,
     command: &Command,
@@ -303,6 +361,10 @@ fn subject_of(change: &Entity) -> String {
         Entity::Provider(change) => of_provider(change),
         Entity::LimitedUser(kedge_model::limited_user::Change::Create { name })
         | Entity::Worker(kedge_model::worker::Change::CreateKey { name, .. }) => name.clone(),
+        Entity::Trust(trust::Change::Put { rule, .. }) => rule.name.clone(),
+        Entity::Trust(trust::Change::Delete { name } | trust::Change::RecordOwner { name, .. }) => {
+            name.clone()
+        }
         Entity::Archive(change) => of_archive(change),
         Entity::Retention(change) => of_retention(change),
         Entity::Signature(change) => of_signature(change),
@@ -366,7 +428,10 @@ fn of_key(change: &key::Change) -> String {
         | key::Change::Update { user, name, .. }
         | key::Change::Revoke { user, name }
         | key::Change::Delete { user, name } => format!("{user}: API key {name}"),
-        key::Change::Used(_) => String::new(),
+        key::Change::CreateInAccount { user, name, account, .. } => {
+            format!("{user}: API key {name} for {account}")
+        }
+        key::Change::Used(_) | key::Change::LoggedIn(_) => String::new(),
     }
 }
 
@@ -409,9 +474,9 @@ fn append_all<'a>(
         return reject(RejectionCode::Limit, message::attempt_batch_too_large(&ATTEMPTS_MAX));
     }
     for (Attempt { at, user, account, origin, outcome }, subject) in attempts {
-        let fact =
-            RecordDraft { at: *at, user, account, origin, subject: subject.to_owned(), outcome };
-        append(&mut work.txn, fact)?;
+        let subject = subject.to_owned();
+        let changes = Vec::new();
+        append(work, RecordDraft { at: *at, user, account, origin, subject, outcome, changes })?;
     }
     Ok(Answer::Done)
 }

@@ -2,8 +2,8 @@
 
 use crate::apply::{Result, Work, reject};
 use crate::row::{self, StateError, at, people, rows};
-use crate::{own_role, team_role};
-use kedge_model::account::{Account, User};
+use crate::{own_role, team_role, trust};
+use kedge_model::account::{Account, Role, User};
 use kedge_model::group::{Answer, Change, Group, GroupId, GroupRole, InGroup, LEVEL, Membership};
 use kedge_model::limits::{
     GROUP_NAME_BYTES_MAX, GROUP_ROLES_MAX, GROUPS_MAX, GROUPS_OF_USER_MAX, POLICY_TEXT_BYTES_MAX,
@@ -71,6 +71,10 @@ fn through(
             continue;
         }
         let Some(role) = own_role::named(view, &given.role)? else { continue };
+        if role == Role::Administrator.into() && !may_administer(view, user)? {
+            continue;
+        }
+
         let member = Member {
             user: user.to_owned(),
             account: given.account.clone(),
@@ -82,6 +86,13 @@ fn through(
         found.push(HeldRole { member, through: RoleOrigin::Group { is_provided } });
     }
     Ok(found)
+}
+
+/// Returns true for a person in the account `admin`. Another account's administrators could take over
+/// its users.
+fn may_administer(view: &dyn View, name: &str) -> std::result::Result<bool, StateError> {
+    let is_of_admin = crate::user::user(view, name)?.is_some_and(|user| user.account.is_admin());
+    Ok(is_of_admin && trust::get(view, name)?.is_none())
 }
 
 /// Returns the roles that all group members hold in an account through their groups.
@@ -208,9 +219,13 @@ fn add_roles(
         return reject(RejectionCode::AccountNotFound, message::account_not_found());
     }
     for role in roles {
-        if own_role::named(&work.txn, role)?.is_none() {
+        let Some(found) = own_role::named(&work.txn, role)? else {
             return reject(RejectionCode::RoleNotFound, message::role_for_group_not_found(&role));
+        };
+        if found == Role::Administrator.into() && !account.is_admin() {
+            return reject(RejectionCode::Invalid, message::administrator_outside_admin());
         }
+
         let is_known = |known: &GroupRole| known.account == *account && known.role == *role;
         if group.roles.iter().any(is_known) {
             continue;
@@ -308,6 +323,16 @@ pub(crate) fn forget_account(work: &mut Work<'_, '_>, account: &AccountName) -> 
         }
     }
     Ok(count)
+}
+
+pub(crate) fn rename_role(work: &mut Work<'_, '_>, name: &str, new_name: &str) -> Result<()> {
+    for mut group in list(&work.txn)? {
+        for given in group.roles.iter_mut().filter(|given| given.role == name) {
+            new_name.clone_into(&mut given.role);
+        }
+        row::put(&mut work.txn, people::user_group(&group.id), &group)?;
+    }
+    Ok(())
 }
 
 /// Removes a deleted role from all groups.

@@ -65,9 +65,30 @@ pub fn by_hash(
     }
 }
 
-/// Returns true if the key is valid only in its user's own account.
-pub fn is_account_only(view: &dyn View, key: &ApiKey) -> std::result::Result<bool, StateError> {
-    Ok(view.get(&people::account_only_key(&key.hash).build())?.is_some())
+/// Returns the only account in which a key of a user of `home` is valid, if it is limited to one.
+pub fn only_account(
+    view: &dyn View,
+    key: &ApiKey,
+    home: &AccountName,
+) -> std::result::Result<Option<AccountName>, StateError> {
+    let stored = view.get(&people::account_only_key(&key.hash).build())?;
+    let name = stored.map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
+
+    // `CreateAccountOnly` stores no name.
+    Ok(name.map(|name| if name.is_empty() { home.clone() } else { AccountName(name) }))
+}
+
+/// Has the last use of a user without a key. No key has an empty name.
+fn last_login_of(user: &str) -> Key {
+    people::api_key_use(user, "")
+}
+
+/// Returns the last time at which a user was authenticated without a key.
+pub fn last_login(
+    view: &dyn View,
+    user: &str,
+) -> std::result::Result<Option<Timestamp>, StateError> {
+    Ok(row::get::<KeyUse>(view, last_login_of(user))?.map(|used| used.at))
 }
 
 fn creator_of(hash: &[u8; 32]) -> Key {
@@ -110,6 +131,21 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
             row::mark(&mut work.txn, people::account_only_key(hash))?;
             Ok(answer)
         }
+        Change::CreateInAccount { user, name, description, hash, scope, expires_at, account } => {
+            let create = Change::Create {
+                user: user.clone(),
+                name: name.clone(),
+                description: description.clone(),
+                hash: *hash,
+                scope: *scope,
+                expires_at: *expires_at,
+            };
+            let answer = apply(work, &create)?;
+
+            let place = people::account_only_key(hash).build();
+            work.txn.put(place, account.0.clone().into_bytes()).map_err(StateError::from)?;
+            Ok(answer)
+        }
         Change::Update { user, name, new_name, description } => {
             manage(work, user, Permission::UpdateApiKey)?;
             let mut key = existing(work, user, name)?;
@@ -139,6 +175,7 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
             Ok(Answer::Done)
         }
         Change::Used(used) => note_use(work, used),
+        Change::LoggedIn(logins) => note_logins(work, logins),
     }
 }
 
@@ -161,7 +198,7 @@ fn manage(work: &Work<'_, '_>, name: &str, permission: Permission) -> Result<()>
     if provider::of_user(&work.txn, name)?.is_some() {
         work.allow(AccountName::admin(), Permission::ManageRoles)?;
     }
-    role::outranks(work, &user)
+    role::may_impersonate(work, &user)
 }
 
 /// Rejects a key for another user if the key expires later than the caller's own permission to
@@ -267,6 +304,9 @@ pub(crate) fn forget_user(work: &mut Work<'_, '_>, user: &str) -> Result<()> {
     for key in row::all::<ApiKey>(&work.txn, &people::api_keys(user))? {
         delete(work, &key)?;
     }
+    if last_login(&work.txn, user)?.is_some() {
+        row::delete(&mut work.txn, last_login_of(user))?;
+    }
     Ok(())
 }
 
@@ -275,13 +315,29 @@ fn note_use(work: &mut Work<'_, '_>, used: &[(String, String, Timestamp)]) -> Re
         return reject(RejectionCode::Limit, message::key_batch_too_large(&KEYS_USED_MAX));
     }
     for (user, name, time) in used {
-        if get(&work.txn, user, name)?.is_none() {
-            continue;
+        if get(&work.txn, user, name)?.is_some() {
+            put_use(work, people::api_key_use(user, name), *time)?;
         }
-        let place = people::api_key_use(user, name);
-        let known: Option<KeyUse> = row::get(&work.txn, place.clone())?;
-        if known.is_none_or(|known| known.at < *time) {
-            row::put(&mut work.txn, place, &KeyUse { at: *time })?;
+    }
+    Ok(Answer::Done)
+}
+
+fn put_use(work: &mut Work<'_, '_>, place: Key, at: Timestamp) -> Result<()> {
+    let known: Option<KeyUse> = row::get(&work.txn, place.clone())?;
+    if known.is_none_or(|known| known.at < at) {
+        row::put(&mut work.txn, place, &KeyUse { at })?;
+    }
+    Ok(())
+}
+
+fn note_logins(work: &mut Work<'_, '_>, logins: &[(String, Timestamp)]) -> Result<Answer> {
+    if logins.len() > KEYS_USED_MAX {
+        return reject(RejectionCode::Limit, message::key_batch_too_large(&KEYS_USED_MAX));
+    }
+    for (name, time) in logins {
+        // The name may have passed to a new user.
+        if crate::user::user(&work.txn, name)?.is_some_and(|user| user.created_at <= *time) {
+            put_use(work, last_login_of(name), *time)?;
         }
     }
     Ok(Answer::Done)

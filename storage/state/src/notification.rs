@@ -10,6 +10,7 @@
 //! users therefore only records an event. Notifications without an event report known exploited
 //! vulnerabilities in a new image, and new findings of an image in use that has no tag.
 
+pub mod audit;
 mod dropped;
 mod gather;
 mod hold;
@@ -49,7 +50,7 @@ use kedge_model::limits::{
 use kedge_model::message;
 use kedge_model::notification::{
     Answer, Change, Delivery, Endpoint, EndpointState, Expiry, ExpiryKind, Incident, KindState,
-    ReminderCursor,
+    ReminderCursor, Selector,
 };
 use kedge_model::rejection::RejectionCode;
 use kedge_model::tokens::AccountName;
@@ -71,6 +72,7 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
             if is_global(&known) {
                 access::allow_global(work)?;
             }
+            audit::update(work, Some(&known), None)?;
             row::delete(&mut work.txn, key::endpoint(account, id))?;
             // Pending deliveries to the endpoint are deleted when they become due.
             row::delete(&mut work.txn, key::state(account, id))?;
@@ -185,6 +187,8 @@ fn put(work: &mut Work<'_, '_>, requested: &Endpoint, before: Option<Timestamp>)
     if is_global(requested) || known.as_ref().is_some_and(is_global) {
         access::allow_global(work)?;
     }
+    audit::update(work, known.as_ref(), Some(requested))?;
+
     let mut endpoint = requested.clone();
     endpoint.created_at = known.as_ref().map_or(work.at(), |known| known.created_at);
     // Two changes in the same millisecond must get different timestamps.
@@ -194,6 +198,22 @@ fn put(work: &mut Work<'_, '_>, requested: &Endpoint, before: Option<Timestamp>)
     // The change may have fixed the endpoint, so retry its pending deliveries immediately.
     send::wake(work, account, &requested.id)?;
     Ok(Answer::Endpoint(Box::new(endpoint)))
+}
+
+/// Removes an endpoint's default selectors, which cover the whole account.
+pub(crate) fn drop_default_events(
+    work: &mut Work<'_, '_>,
+    account: &AccountName,
+    id: &str,
+) -> Result<()> {
+    let known = endpoint(&work.txn, account, id)?;
+    let Some(known) = known.filter(|it| Selector::are_defaults(&it.selectors)) else {
+        return Ok(());
+    };
+
+    let last_updated = known.last_updated.plus_ms(1).max(work.at());
+    let changed = Endpoint { selectors: Vec::new(), last_updated, ..known };
+    Ok(row::put(&mut work.txn, key::endpoint(account, id), &changed)?)
 }
 
 fn check(endpoint: &Endpoint) -> Result<()> {

@@ -2,7 +2,7 @@
 
 use crate::apply::{Result, Work, reject};
 use crate::row::{self, StateError, at, people, rows};
-use crate::{group, role, team_role};
+use crate::{group, role, team_role, version};
 use kedge_artifact::time::Timestamp;
 use kedge_model::account::{Account, Role, User};
 use kedge_model::limits::{
@@ -14,7 +14,7 @@ use kedge_model::own_role::{
 };
 use kedge_model::permission::Permission;
 use kedge_model::rejection::RejectionCode;
-use kedge_model::role::{FOREVER, HeldRole, Member, RoleOrigin};
+use kedge_model::role::{ADMINISTRATOR_LEVEL, FOREVER, HeldRole, Member, RoleOrigin};
 use kedge_model::tokens::{AccountName, Caller};
 use kedge_storage::kv::View;
 
@@ -23,9 +23,17 @@ rows! {
     CustomGrants => OwnGrants, 1, "own grants", [];
 }
 
+/// Returns the built-in role of this name, if the cluster version has it.
+fn built_in(view: &dyn View, name: &str) -> std::result::Result<Option<Role>, StateError> {
+    let role = Role::named(name);
+    let is_too_new =
+        role == Some(Role::Administrator) && version::level(view)? < ADMINISTRATOR_LEVEL;
+    Ok(role.filter(|_| !is_too_new))
+}
+
 /// Looks up a built-in or custom role by name.
 pub fn named(view: &dyn View, name: &str) -> std::result::Result<Option<AnyRole>, StateError> {
-    if let Some(role) = Role::named(name) {
+    if let Some(role) = built_in(view, name)? {
         return Ok(Some(role.into()));
     }
     Ok(row::get::<CustomRole>(view, people::own_role(name))?.map(AnyRole::Custom))
@@ -117,7 +125,7 @@ fn put(
     permissions: &[String],
 ) -> Result<Answer> {
     let is_long = name.len() > OWN_ROLE_NAME_BYTES_MAX || description.len() > POLICY_TEXT_BYTES_MAX;
-    if name.is_empty() || is_long || Role::named(name).is_some() {
+    if name.is_empty() || is_long || built_in(&work.txn, name)?.is_some() {
         return reject(
             RejectionCode::Invalid,
             message::custom_role_invalid(&OWN_ROLE_NAME_BYTES_MAX, &POLICY_TEXT_BYTES_MAX),
@@ -159,6 +167,28 @@ pub(crate) fn add_approval(work: &mut Work<'_, '_>) -> Result<()> {
     Ok(())
 }
 
+/// Moves a custom role and its direct grants to an unused name, which is returned.
+pub(crate) fn rename(work: &mut Work<'_, '_>, name: &str) -> Result<Option<String>> {
+    let roles = list(&work.txn)?;
+    let Some(role) = roles.iter().find(|role| role.name == name) else { return Ok(None) };
+
+    let mut new_name = name.to_owned();
+    while roles.iter().any(|role| role.name == new_name) {
+        new_name.push_str("-custom");
+    }
+    let renamed = CustomRole { name: new_name.clone(), ..role.clone() };
+    row::delete(&mut work.txn, people::own_role(name))?;
+    row::put(&mut work.txn, people::own_role(&new_name), &renamed)?;
+
+    for mut grants in row::all::<CustomGrants>(&work.txn, &people::all_own_grants())? {
+        for grant in grants.grants.iter_mut().filter(|grant| grant.role == name) {
+            grant.role.clone_from(&new_name);
+        }
+        store(work, &grants)?;
+    }
+    Ok(Some(new_name))
+}
+
 /// Deletes a role and its grants, so that its holders do not get a later role with the same name.
 fn delete(work: &mut Work<'_, '_>, name: &str) -> Result<Answer> {
     let AnyRole::Custom(_) = existing(work, name)? else {
@@ -183,6 +213,9 @@ fn give(work: &mut Work<'_, '_>, user: &str, grant: CustomGrant) -> Result<Answe
         return reject(RejectionCode::Invalid, message::grant_expiry_in_past());
     }
     let role = existing(work, &grant.role)?;
+    if role == Role::Administrator.into() {
+        return reject(RejectionCode::Invalid, message::administrator_outside_admin());
+    }
     role::covered(work, &grant.account, &role, end)?;
     let mut known = grants_of(&work.txn, user)?;
     // A new grant replaces the existing grant. An earlier expiry therefore revokes the role for the

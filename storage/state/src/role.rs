@@ -5,14 +5,16 @@
 
 use crate::apply::{Result, Work, reject};
 use crate::row::{self, StateError, at, rows};
-use crate::{access, group, limited_user, own_role, provider, team_role, user};
+use crate::{access, administrator, group, own_role, provider, team_role, trust, user};
 use kedge_artifact::time::Timestamp;
 use kedge_model::account::{Account, Grant, Role, User};
 use kedge_model::limits::ROLE_MEMBERS_MAX;
 use kedge_model::message;
 use kedge_model::own_role::AnyRole;
 use kedge_model::rejection::RejectionCode;
-use kedge_model::role::{Answer, Change, FOREVER, HeldRole, Profile, RoleMember};
+use kedge_model::role::{
+    ADMINISTRATOR_LEVEL, Answer, Change, FOREVER, HeldRole, Profile, RoleMember,
+};
 use kedge_model::tokens::{AccountName, Caller};
 use kedge_storage::keyspaces::{KeyReader, Keyspace};
 use kedge_storage::kv::View;
@@ -94,8 +96,9 @@ pub fn show(
 
         let held = of_user(view, &user, account, now)?;
         let provider = provider::of_user(view, &user.name)?.map(|external| external.provider);
-        let is_administrator = limited_user::is_administrator(view, &user)?;
-        Ok(Profile { user, held, team_roles, provider, is_administrator })
+        let is_administrator = administrator::is_administrator(view, &user)?;
+        let has_trust_rule = trust::get(view, &user.name)?.is_some();
+        Ok(Profile { user, held, team_roles, provider, is_administrator, has_trust_rule })
     };
     users.into_iter().map(profile).collect()
 }
@@ -171,6 +174,9 @@ fn grant(work: &mut Work<'_, '_>, member: RoleMember) -> Result<Answer> {
         return reject(RejectionCode::Invalid, message::grant_expiry_in_past());
     }
     covered(work, account, &(*role).into(), member.end())?;
+    if *role == Role::Administrator {
+        administrator::check_grant(work, &user, &member)?;
+    }
     // A new grant replaces the existing grant. An earlier expiry therefore revokes the role for the
     // remaining time.
     if let Some(end) = direct_end(work, &user, account, *role)? {
@@ -233,7 +239,7 @@ pub(crate) fn may_revoke(
 }
 
 /// Returns the expiry of a role that was granted to the user directly, not through a group.
-fn direct_end(
+pub(crate) fn direct_end(
     work: &Work<'_, '_>,
     user: &User,
     account: &AccountName,
@@ -251,7 +257,23 @@ pub(crate) fn outranks(work: &Work<'_, '_>, user: &User) -> Result<()> {
     for HeldRole { member, .. } in of_user(&work.txn, user, Some(&user.account), work.at())? {
         covered(work, &user.account, &member.role, member.end())?;
     }
-    team_role::covers_user(work, user)
+    team_role::covers_user(work, &user.name, &user.account)
+}
+
+/// Rejects a caller who would gain a permission, in any account, from the credentials of `user`.
+pub(crate) fn may_impersonate(work: &Work<'_, '_>, user: &User) -> Result<()> {
+    outranks(work, user)?;
+    if !work.knows(ADMINISTRATOR_LEVEL) {
+        return Ok(());
+    }
+
+    for HeldRole { member, .. } in of_user(&work.txn, user, None, work.at())? {
+        covered(work, &member.account, &member.role, member.end())?;
+    }
+    for account in crate::account::list(&work.txn)? {
+        team_role::covers_user(work, &user.name, &account.name)?;
+    }
+    Ok(())
 }
 
 fn take_first(user: &mut User, account: &AccountName, role: Role) -> bool {
@@ -273,11 +295,22 @@ fn revoke(
             message::grant_not_found(&name, &role.as_str(), &account),
         );
     };
+
+    // Users who give up their own role need it for this check.
+    let is_checked_first = work.knows(ADMINISTRATOR_LEVEL);
+    if is_checked_first {
+        may_revoke(work, account, &role.into(), end)?;
+    }
+    if role == Role::Administrator {
+        administrator::check_not_last(work, &user)?;
+    }
     if take_first(&mut user, account, role) {
         user.last_updated = work.at();
         row::put(&mut work.txn, at::user(name), &user)?;
     }
-    may_revoke(work, account, &role.into(), end)?;
+    if !is_checked_first {
+        may_revoke(work, account, &role.into(), end)?;
+    }
     remove(work, name, account, role)?;
     Ok(Answer::Revoked)
 }

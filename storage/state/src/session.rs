@@ -1,11 +1,12 @@
-//! Browser sessions.
+//! Sessions of browsers and of `kedgectl login`.
 
 use crate::apply::{Result, Work, cut, reject};
 use crate::row::{self, StateError, at, people, rows};
 use kedge_artifact::time::Timestamp;
 use kedge_model::account::User;
 use kedge_model::limits::{
-    SESSION_IDLE_MS, SESSION_MS_MAX, SESSION_TEXT_BYTES_MAX, SESSIONS_MAX, SESSIONS_USED_MAX,
+    CLI_SESSION_MS, CLI_SESSIONS_MAX, SESSION_IDLE_MS, SESSION_MS_MAX, SESSION_TEXT_BYTES_MAX,
+    SESSIONS_MAX, SESSIONS_USED_MAX,
 };
 use kedge_model::message;
 use kedge_model::permission::Permission;
@@ -22,7 +23,8 @@ rows! {
 /// Returns true if a session is valid at `now`.
 #[must_use]
 pub fn is_open(session: &Session, now: Timestamp) -> bool {
-    now < session.expires_at && now < session.used_at.plus_ms(SESSION_IDLE_MS)
+    let is_idle = now >= session.used_at.plus_ms(SESSION_IDLE_MS) && !session.is_of_cli();
+    now < session.expires_at && !is_idle
 }
 
 /// Returns the session with this hash, even if it has expired.
@@ -46,17 +48,21 @@ pub fn of_user(view: &dyn View, user: &str) -> std::result::Result<Vec<Session>,
 
 pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> {
     match change {
-        Change::Begin { hash, password, address, agent } => {
+        Change::Begin { hash, password, address, agent }
+        | Change::BeginCli { hash, password, address, agent } => {
             let Caller::User { user, .. } = &work.entry.caller else {
                 return reject(RejectionCode::Forbidden, message::nodes_have_no_sessions());
             };
+            let is_of_cli = matches!(change, Change::BeginCli { .. });
+            let lifetime_ms = if is_of_cli { CLI_SESSION_MS } else { SESSION_MS_MAX };
+
             let session = Session {
                 hash: *hash,
                 user: user.clone(),
                 password: *password,
                 created_at: work.at(),
                 used_at: work.at(),
-                expires_at: work.at().plus_ms(SESSION_MS_MAX),
+                expires_at: work.at().plus_ms(lifetime_ms),
                 address: cut(address, SESSION_TEXT_BYTES_MAX),
                 agent: cut(agent, SESSION_TEXT_BYTES_MAX),
             };
@@ -73,9 +79,11 @@ fn begin(work: &mut Work<'_, '_>, session: Session) -> Result<Answer> {
     }
     // This is the only place where expired sessions are cleaned up. Repeated logins evict the
     // oldest sessions.
-    let known = of_user(&work.txn, &session.user)?;
+    let mut known = of_user(&work.txn, &session.user)?;
+    known.retain(|known| known.is_of_cli() == session.is_of_cli());
+    let count_max = if session.is_of_cli() { CLI_SESSIONS_MAX } else { SESSIONS_MAX };
     for (index, known) in known.iter().enumerate() {
-        if !is_open(known, work.at()) || index + 1 >= SESSIONS_MAX {
+        if !is_open(known, work.at()) || index + 1 >= count_max {
             remove(work, known)?;
         }
     }

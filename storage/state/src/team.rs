@@ -2,7 +2,8 @@
 
 use crate::apply::{Result, Work, reject};
 use crate::row::{self, StateError, rows};
-use crate::{team_role, triage};
+use crate::{notification, team_role, triage};
+use kedge_model::account::Account;
 use kedge_model::limits::{
     TEAM_NAME_BYTES_MAX, TEAM_RULES_BYTES_MAX, TEAMS_MAX, TRIAGE_NAME_BYTES_MAX,
 };
@@ -17,6 +18,9 @@ rows! {
     Team => Teams, 1, "team", [];
     TeamRules => TeamRules, 1, "team rules", [];
 }
+
+/// From this cluster version, an endpoint loses its default events when a team names it.
+pub(crate) const OWN_ENDPOINTS_LEVEL: u32 = 28;
 
 type Read<T> = std::result::Result<T, StateError>;
 
@@ -112,5 +116,20 @@ fn put(work: &mut Work<'_, '_>, account: &AccountName, team: &Team) -> Result<()
     }
     let before = known.map(|known| known.endpoints).unwrap_or_default();
     triage::check_endpoints(work, account, &before, &team.endpoints)?;
+    if work.knows(OWN_ENDPOINTS_LEVEL) {
+        for id in team.endpoints.iter().filter(|id| !before.contains(id)) {
+            notification::drop_default_events(work, account, id)?;
+        }
+    }
     Ok(row::put(&mut work.txn, teams(account).text(&team.name), team)?)
+}
+
+/// Stops the endpoints of existing teams from receiving the events of other teams.
+pub(crate) fn migrate_endpoints(work: &mut Work<'_, '_>) -> Result<()> {
+    for account in row::all::<Account>(&work.txn, &Key::new(Keyspace::Accounts))? {
+        for id in list(&work.txn, &account.name)?.iter().flat_map(|team| &team.endpoints) {
+            notification::drop_default_events(work, &account.name, id)?;
+        }
+    }
+    Ok(())
 }

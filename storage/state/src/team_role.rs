@@ -4,7 +4,7 @@ use crate::apply::{Refusal, Result, Work, reject};
 use crate::row::{self, StateError, rows};
 use crate::{access, account, group, image, own_role, role, team, triage, user};
 use kedge_artifact::time::Timestamp;
-use kedge_model::account::{AccountState, User};
+use kedge_model::account::{AccountState, Role};
 use kedge_model::job::Priority;
 use kedge_model::limits::TEAM_GRANTS_MAX;
 use kedge_model::message;
@@ -153,6 +153,9 @@ fn give(work: &mut Work<'_, '_>, grant: TeamGrant) -> Result<Answer> {
     if grant.end() <= work.at() {
         return reject(RejectionCode::Invalid, message::grant_expiry_in_past());
     }
+    if existing_role(work, role)? == Role::Administrator.into() {
+        return reject(RejectionCode::Invalid, message::administrator_outside_admin());
+    }
     if !existing_role(work, role)?
         .permissions()
         .any(|it| team_permissions(work.level).contains(&it))
@@ -201,9 +204,9 @@ pub(crate) fn covers_account(work: &Work<'_, '_>, account: &AccountName) -> Resu
     covers(work, account, &list(&work.txn, account)?)
 }
 
-/// Rejects a caller who could not make the grants that `user` has in that user's own account.
-pub(crate) fn covers_user(work: &Work<'_, '_>, user: &User) -> Result<()> {
-    covers(work, &user.account, &held(&work.txn, &user.name, &user.account, work.at())?)
+/// Rejects a caller who could not make the grants that `user` has in the account.
+pub(crate) fn covers_user(work: &Work<'_, '_>, user: &str, account: &AccountName) -> Result<()> {
+    covers(work, account, &held(&work.txn, user, account, work.at())?)
 }
 
 /// Deletes only rows that exist, so it writes nothing in a cluster that is too old to have grants.
@@ -228,6 +231,18 @@ pub(crate) fn forget_holder(work: &mut Work<'_, '_>, holder: &Holder) -> Result<
 /// Removes the grants of a deleted custom role in all accounts.
 pub(crate) fn forget_role(work: &mut Work<'_, '_>, name: &str) -> Result<()> {
     remove(work, &Key::new(Keyspace::TeamGrants), |grant| grant.of.role == name).map(drop)
+}
+
+pub(crate) fn rename_role(work: &mut Work<'_, '_>, name: &str, new_name: &str) -> Result<()> {
+    let mut grants = row::all::<TeamGrant>(&work.txn, &Key::new(Keyspace::TeamGrants))?;
+    grants.retain(|grant| grant.of.role == name);
+
+    for mut grant in grants {
+        row::delete(&mut work.txn, key(&grant.of))?;
+        new_name.clone_into(&mut grant.of.role);
+        row::put(&mut work.txn, key(&grant.of), &grant)?;
+    }
+    Ok(())
 }
 
 /// Revokes the grants in a team, if the caller may revoke each. Returns their number.

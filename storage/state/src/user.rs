@@ -8,7 +8,7 @@ use kedge_model::command::Response;
 use kedge_model::message;
 use kedge_model::permission::Permission;
 use kedge_model::rejection::RejectionCode;
-use kedge_model::role::FOREVER;
+use kedge_model::role::{ADMINISTRATOR_LEVEL, FOREVER};
 use kedge_model::tokens::{AccountName, Caller};
 use kedge_storage::keyspaces::{Key, KeyReader, Keyspace};
 use kedge_storage::kv::View;
@@ -24,11 +24,18 @@ pub(crate) fn write_new(
     password_hash: &str,
 ) -> Result<User> {
     let granted_at = work.at();
-    let roles = match role::covered(work, account, &Role::FullControl.into(), FOREVER) {
-        Ok(()) => vec![Grant { role: Role::FullControl, account: account.clone(), granted_at }],
+    let grant = |role| Grant { role, account: account.clone(), granted_at };
+    let mut roles = match role::covered(work, account, &Role::FullControl.into(), FOREVER) {
+        Ok(()) => vec![grant(Role::FullControl)],
         Err(Refusal::Rejected(_)) => Vec::new(),
         Err(broken @ Refusal::Broken(_)) => return Err(broken),
     };
+
+    // In Anchore's API, a user of `admin` is an administrator. Only administrators can create one.
+    if account.is_admin() && work.knows(ADMINISTRATOR_LEVEL) {
+        roles.push(grant(Role::Administrator));
+    }
+
     let user = User { password_hash: password_hash.to_owned(), ..fresh(work, account, name) };
     put_new(work, User { roles, ..user })
 }
@@ -94,7 +101,7 @@ pub(crate) fn set_password(
     if !own {
         work.allow(&user.account, Permission::UpdateUser)?;
         // A password gives access to all of the user's permissions.
-        role::outranks(work, &user)?;
+        role::may_impersonate(work, &user)?;
     }
     if password_hash != NO_PASSWORD && provider::of_user(&work.txn, name)?.is_some() {
         return reject(RejectionCode::Invalid, message::external_user_has_no_password(&name));

@@ -3,7 +3,7 @@
 use crate::apply::{Result, Work, reject};
 use crate::job::queue;
 use crate::row::{self, StateError, at};
-use crate::{alert, event, feed, node, own_role, tag};
+use crate::{administrator, alert, event, feed, node, own_role, tag, team};
 use kedge_artifact::time::Timestamp;
 use kedge_model::alert::SERIES_LEVEL;
 use kedge_model::approval;
@@ -11,6 +11,7 @@ use kedge_model::cluster::{ClusterVersion, DATA_EXPIRY_LEVEL, LEVEL_FIRST, NodeS
 use kedge_model::command::{Command, Response};
 use kedge_model::message;
 use kedge_model::rejection::RejectionCode;
+use kedge_model::role::ADMINISTRATOR_LEVEL;
 use kedge_model::tokens::Caller;
 use kedge_storage::kv::View;
 
@@ -79,6 +80,12 @@ pub(crate) fn raise(work: &mut Work<'_, '_>, level: u32) -> Result<()> {
     }
     if before < SERIES_LEVEL && level >= SERIES_LEVEL {
         alert::series::adopt_open_alerts(work)?;
+    }
+    if before < ADMINISTRATOR_LEVEL && level >= ADMINISTRATOR_LEVEL {
+        administrator::migrate(work)?;
+    }
+    if before < team::OWN_ENDPOINTS_LEVEL && level >= team::OWN_ENDPOINTS_LEVEL {
+        team::migrate_endpoints(work)?;
     }
     let version = ClusterVersion { level, since: work.at() };
     row::put(&mut work.txn, at::cluster_version(), &version)?;

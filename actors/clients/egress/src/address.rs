@@ -8,6 +8,8 @@ use std::str::FromStr;
 use std::sync::Arc;
 use url::{Host, Url};
 
+const LOCALHOST: &str = "localhost";
+
 /// Returns the address for a server to bind. `[::]` includes IPv4, and becomes `0.0.0.0` if the kernel
 /// has no IPv6, so that one setting works on all hosts.
 #[must_use]
@@ -207,6 +209,9 @@ pub struct Rules {
     /// Whether the client is used only for hosts that an authorized user added. These hosts may be
     /// on the internal network. Metadata, multicast and unspecified addresses stay blocked.
     pub explicit: bool,
+    /// Whether a tenant added these hosts. A name then must not resolve to this machine or its link,
+    /// unless it is `localhost`. The caller checks addresses and that name with [`Self::is_local_host`].
+    pub is_for_tenant: bool,
 }
 
 /// The error for a blocked address, which is passed through the HTTP client.
@@ -233,12 +238,41 @@ impl Rules {
         }
     }
 
+    /// Returns true if `HOST[:PORT]` is `localhost`, or an address of this machine or its link, and
+    /// outside the allowed networks.
+    #[must_use]
+    pub fn is_local_host(&self, host: &str) -> bool {
+        let address = match Url::parse(&format!("http://{host}")).as_ref().map(Url::host) {
+            Ok(Some(Host::Ipv4(address))) => IpAddr::V4(address),
+            Ok(Some(Host::Ipv6(address))) => IpAddr::V6(address),
+            Ok(Some(Host::Domain(LOCALHOST))) => Ipv4Addr::LOCALHOST.into(),
+            Ok(Some(Host::Domain(_)) | None) | Err(_) => return false,
+        };
+        self.is_closed_to_tenants(address)
+    }
+
+    fn is_closed_to_tenants(&self, address: IpAddr) -> bool {
+        is_local(address) && !self.networks.iter().any(|network| network.contains(address))
+    }
+
+    /// Like [`Self::check`], for an address that `name` resolved to.
+    pub(crate) fn check_resolved(&self, name: &str, address: IpAddr) -> Result<(), BlockedAddress> {
+        if self.is_for_tenant && name != LOCALHOST && self.is_closed_to_tenants(address) {
+            return Err(BlockedAddress(format!("{address} is {}", class_of(address).name())));
+        }
+        self.check(address)
+    }
+
     /// Returns the allowed addresses of a name, or an error if all are blocked.
-    fn filter(&self, found: Vec<SocketAddr>) -> Result<Vec<SocketAddr>, BlockedAddress> {
+    fn filter(
+        &self,
+        name: &str,
+        found: Vec<SocketAddr>,
+    ) -> Result<Vec<SocketAddr>, BlockedAddress> {
         let mut refused = None;
         let mut open = Vec::with_capacity(found.len());
         for address in found {
-            match self.check(address.ip()) {
+            match self.check_resolved(name, address.ip()) {
                 Ok(()) => open.push(address),
                 Err(error) => refused = Some(error),
             }
@@ -259,7 +293,7 @@ impl reqwest::dns::Resolve for GuardedResolver {
         Box::pin(async move {
             // The HTTP client replaces port 0 with the URL's port.
             let found = tokio::net::lookup_host((name.as_str(), 0)).await?.collect();
-            let open = rules.filter(found)?;
+            let open = rules.filter(name.as_str(), found)?;
             Ok(Box::new(open.into_iter()) as reqwest::dns::Addrs)
         })
     }
@@ -271,7 +305,29 @@ mod tests {
 
     fn rules(explicit: bool, networks: &[&str]) -> Rules {
         let networks = networks.iter().map(|text| text.parse().unwrap()).collect();
-        Rules { networks, explicit }
+        Rules { networks, explicit, is_for_tenant: false }
+    }
+
+    #[test]
+    fn a_name_of_a_tenant_resolves_only_to_other_machines() {
+        let tenant = |networks| Rules { is_for_tenant: true, ..rules(true, networks) };
+        let resolves = |rules: &Rules, address: &str| {
+            rules.check_resolved("r.example", address.parse().unwrap()).is_ok()
+        };
+
+        assert!(resolves(&tenant(&[]), "10.0.0.1"));
+        assert!(!resolves(&tenant(&[]), "127.0.0.1"));
+        assert!(!resolves(&tenant(&[]), "fe80::1"));
+        assert!(resolves(&tenant(&["127.0.0.0/8"]), "127.0.0.1"));
+    }
+
+    #[test]
+    fn every_spelling_of_a_local_host_is_recognized() {
+        for host in ["LocalHost:1", "127.1:1", "0x7f000001", "[::ffff:127.0.0.1]:1", "169.254.0.1"]
+        {
+            assert!(rules(true, &[]).is_local_host(host), "{host}");
+        }
+        assert!(!rules(true, &[]).is_local_host("10.0.0.1:5000"));
     }
 
     #[test]
@@ -338,9 +394,9 @@ mod tests {
     fn a_name_with_mixed_addresses_keeps_the_open_ones() {
         let addresses = |texts: &[&str]| texts.iter().map(|text| text.parse().unwrap()).collect();
         let guarded = rules(false, &[]);
-        let kept = guarded.filter(addresses(&["10.0.0.1:0", "8.8.8.8:0"])).unwrap();
+        let kept = guarded.filter("r.example", addresses(&["10.0.0.1:0", "8.8.8.8:0"])).unwrap();
         assert_eq!(kept, ["8.8.8.8:0".parse().unwrap()]);
-        let refused = guarded.filter(addresses(&["10.0.0.1:0"])).unwrap_err();
+        let refused = guarded.filter("r.example", addresses(&["10.0.0.1:0"])).unwrap_err();
         assert_eq!(refused.to_string(), "10.0.0.1 is a private address");
     }
 

@@ -148,7 +148,7 @@ impl Lookups {
         let addresses = self.resolve(name).await;
         for address in &addresses {
             rules
-                .check(*address)
+                .check_resolved(name, *address)
                 .map_err(|what| Fault::new(FaultKind::Egress, what.to_string()))?;
         }
         Ok(!addresses.is_empty())
@@ -205,7 +205,7 @@ mod tests {
 
     #[tokio::test]
     async fn names_are_looked_up_before_a_proxy_does() {
-        let rules = |explicit| Rules { networks: Arc::new([]), explicit };
+        let rules = |explicit| Rules { networks: Arc::new([]), explicit, is_for_tenant: false };
         let refused = Lookups::default().check(&rules(false), "localhost").await.unwrap_err();
         assert_eq!(refused.kind, FaultKind::Egress, "{refused:?}");
         assert!(Lookups::default().check(&rules(true), "localhost").await.unwrap());

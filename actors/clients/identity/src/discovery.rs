@@ -5,12 +5,12 @@ use crate::exchange::{Request, send};
 use crate::keys::KeySet;
 use kedge_egress::{Client, label};
 use serde::Deserialize;
+use serde::de::DeserializeOwned;
 use url::{Host, Url};
 
 /// The fields of the discovery document that kedge uses.
 #[derive(Debug, Clone, Deserialize)]
 pub(crate) struct Document {
-    issuer: String,
     authorization_endpoint: String,
     token_endpoint: String,
     jwks_uri: String,
@@ -64,32 +64,49 @@ fn service(name: &str, text: &str) -> Result<Url, Error> {
     check_url(text).map_err(|what| Error::Malformed(format!("{name}: {what}")))
 }
 
+/// The fields that every discovery document has, also that of an issuer without logins.
+#[derive(Deserialize)]
+struct IssuerDocument {
+    issuer: String,
+    jwks_uri: String,
+}
+
+/// Fetches a discovery document, and checks that it is the issuer's own.
+async fn document<T: DeserializeOwned>(client: &Client, issuer: &str) -> Result<T, Error> {
+    let place = format!("{}/.well-known/openid-configuration", issuer.trim_end_matches('/'));
+    let place = service("issuer", &place)?;
+    let answer = send(client, Request::get(&place)).await?;
+    if answer.status == http::StatusCode::NOT_FOUND {
+        let fix = if issuer.contains("/auth/realms/") {
+            "check the realm, or remove /auth from the issuer for Keycloak 17 and later"
+        } else {
+            "check the issuer URL"
+        };
+        let (host, path) = (label(&place), place.path());
+        return Err(Error::Malformed(format!(
+            "{host} has no discovery document at {path} (status 404); {fix}"
+        )));
+    }
+
+    let stated = answer.read::<IssuerDocument>(&label(&place))?.issuer;
+    if stated != issuer {
+        let stated = crate::plain(&stated);
+        let text = format!("the provider's issuer is {stated}; set issuer to exactly this value");
+        return Err(Error::Malformed(text));
+    }
+    answer.read(&label(&place))
+}
+
+/// Fetches the keys of an issuer that need not have endpoints for logins.
+pub(crate) async fn issuer_keys(client: &Client, issuer: &str) -> Result<KeySet, Error> {
+    let document: IssuerDocument = document(client, issuer).await?;
+    keys(client, &service("jwks_uri", &document.jwks_uri)?).await
+}
+
 impl Provider {
     /// Fetches a provider's discovery document and keys.
     pub(crate) async fn discover(client: &Client, issuer: &str) -> Result<Self, Error> {
-        let place = format!("{}/.well-known/openid-configuration", issuer.trim_end_matches('/'));
-        let place = service("issuer", &place)?;
-        let answer = send(client, Request::get(&place)).await?;
-        if answer.status == http::StatusCode::NOT_FOUND {
-            let fix = match issuer.contains("/auth/realms/") {
-                true => {
-                    "check the realm, or remove /auth from the issuer for Keycloak 17 and later"
-                }
-                false => "check the issuer URL",
-            };
-            let (host, path) = (label(&place), place.path());
-            return Err(Error::Malformed(format!(
-                "{host} has no discovery document at {path} (status 404); {fix}"
-            )));
-        }
-        let document: Document = answer.read(&label(&place))?;
-        if document.issuer != issuer {
-            let text = format!(
-                "the provider's issuer is {}; set issuer to exactly this value",
-                crate::plain(&document.issuer)
-            );
-            return Err(Error::Malformed(text));
-        }
+        let document: Document = document(client, issuer).await?;
         let keys_at = service("jwks_uri", &document.jwks_uri)?;
         let userinfo = document.userinfo_endpoint.as_deref();
         let methods = &document.token_endpoint_auth_methods_supported;

@@ -114,8 +114,36 @@ pub(crate) fn verify_access_token(
     if required.iter().any(|(name, value)| all.get(*name).and_then(Value::as_str) != Some(*value)) {
         return Err(TokenError::Claim("iss, azp or sub does not match this login"));
     }
-    check_times(&all, expected.now_s)?;
+    check_times(&all, expected.now_s, TOKEN_AGE_MAX_S)?;
     Ok(all)
+}
+
+/// Verifies the signature, issuer and times of a pipeline's or pod's token. Such a token is used
+/// throughout its lifetime, so its age is not limited.
+pub(crate) fn verify_workload_token(
+    token: &str,
+    keys: &KeySet,
+    issuer: &str,
+    now_s: i64,
+) -> Result<Map<String, Value>, TokenError> {
+    let all = signed_claims(token, keys)?;
+    if all.get("iss").and_then(Value::as_str) != Some(issuer) {
+        return Err(TokenError::Claim("issuer (iss) does not match the configured issuer"));
+    }
+
+    check_times(&all, now_s, i64::MAX)?;
+    Ok(all)
+}
+
+/// Returns the issuer that a token names. Nothing is verified, so use it only to select keys.
+pub fn stated_issuer(token: &str) -> Result<String, TokenError> {
+    #[derive(Deserialize)]
+    struct Stated {
+        iss: String,
+    }
+
+    let stated: Result<Stated, _> = serde_json::from_slice(&decode_token(token)?.payload);
+    stated.map(|stated| plain(&stated.iss)).map_err(|_| TokenError::Malformed)
 }
 
 fn signed_claims(token: &str, keys: &KeySet) -> Result<Map<String, Value>, TokenError> {
@@ -155,7 +183,7 @@ fn check(all: Map<String, Value>, expected: &ExpectedClaims<'_>) -> Result<Claim
     if expected.nonce.is_some() && text("nonce") != expected.nonce {
         return Err(TokenError::Claim("nonce does not match this login"));
     }
-    check_times(&all, expected.now_s)?;
+    check_times(&all, expected.now_s, TOKEN_AGE_MAX_S)?;
     let subject = text("sub").unwrap_or_default().to_owned();
     if !(1..=SUBJECT_BYTES_MAX).contains(&subject.len()) {
         return Err(TokenError::Claim(
@@ -165,7 +193,7 @@ fn check(all: Map<String, Value>, expected: &ExpectedClaims<'_>) -> Result<Claim
     Ok(Claims { subject, all })
 }
 
-fn check_times(all: &Map<String, Value>, now_s: i64) -> Result<(), TokenError> {
+fn check_times(all: &Map<String, Value>, now_s: i64, age_max_s: i64) -> Result<(), TokenError> {
     // Seconds may have a fraction (RFC 7519, NumericDate).
     let time = |name: &str| all.get(name).and_then(Value::as_f64).map(|seconds| seconds as i64);
     let end = time("exp").ok_or(TokenError::Claim("expiry (exp) is missing"))?;
@@ -178,7 +206,7 @@ fn check_times(all: &Map<String, Value>, now_s: i64) -> Result<(), TokenError> {
     if past(end) > CLOCK_SKEW_S {
         return Err(TokenError::Expired(past(end)));
     }
-    if past(made) > TOKEN_AGE_MAX_S {
+    if past(made) > age_max_s {
         return Err(TokenError::Old(past(made)));
     }
     Ok(())

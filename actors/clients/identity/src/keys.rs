@@ -150,6 +150,11 @@ impl KeySet {
         Ok(Self(keys.filter_map(|key| serde_json::from_value(key).ok()).collect()))
     }
 
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     /// Returns the keys that support `algorithm` and have the ID `kid`, if one is given.
     pub fn candidates<'a>(
         &'a self,

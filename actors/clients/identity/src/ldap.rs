@@ -2,6 +2,7 @@
 //! Always uses TLS.
 
 mod active_directory;
+mod disabled;
 
 use self::active_directory::Forest;
 use crate::limits::{ANSWER_TIMEOUT, ENTRIES_MAX, GROUPS_MAX, SUBJECT_BYTES_MAX};
@@ -175,7 +176,11 @@ impl Directory {
     }
 
     /// Returns the users among `names` who still match the filter and are enabled, with their groups.
-    pub async fn known(&self, names: &[String]) -> Result<BTreeMap<String, Groups>, Error> {
+    pub async fn known(
+        &self,
+        names: &[String],
+        now_s: i64,
+    ) -> Result<BTreeMap<String, Groups>, Error> {
         let Settings { user_attribute, .. } = &self.settings;
         let names = names.iter().map(|name| format!("({user_attribute}={})", ldap_escape(name)));
         let any = format!("(|{})", names.collect::<String>());
@@ -189,7 +194,7 @@ impl Directory {
         let mut disabled = Vec::new();
         for entry in found {
             let Some(name) = first(&entry, user_attribute) else { continue };
-            if active_directory::is_disabled(&entry) {
+            if disabled::is_disabled(&entry, now_s) {
                 disabled.push(name);
                 continue;
             }
@@ -379,6 +384,7 @@ impl Directory {
         let attributes = [user_attribute.as_str(), groups_attribute.as_str()];
         // Other servers ignore attributes that they do not know (RFC 4511, 4.5.1.8).
         let wanted = attributes.into_iter().chain(active_directory::USER_ATTRIBUTES);
+        let wanted = wanted.chain(disabled::SIGNS.map(|(attribute, _)| attribute));
         let wanted = wanted.filter(|name| !name.is_empty());
         let filter = format!("(&{filter}{which})");
         let found = search(ldap, base, &filter, &wanted.collect::<Vec<_>>(), count_max).await;

@@ -1,7 +1,8 @@
 //! Clients for identity providers. They authenticate users and check whether the users are still
 //! active.
 //!
-//! [`openid`] implements OpenID Connect, [`ldap`] LDAP and [`saml`] SAML. Every token and assertion
+//! [`openid`] implements OpenID Connect, [`ldap`] LDAP and [`saml`] SAML. [`workload`]
+//! verifies the tokens of pipelines and pods. Every token and assertion
 //! is verified before use: signature, issuer, audience, originating request and validity period.
 //! HTTP requests go through `kedge_egress`.
 //!
@@ -16,6 +17,7 @@ pub mod keys;
 pub mod ldap;
 pub mod openid;
 pub mod saml;
+pub mod workload;
 
 mod discovery;
 mod exchange;

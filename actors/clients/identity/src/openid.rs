@@ -1,6 +1,6 @@
 //! OpenID Connect: the authorization code flow with PKCE (OpenID Connect Core 3.1, RFC 7636).
 
-mod claims;
+pub(crate) mod claims;
 mod entra;
 mod google;
 

@@ -319,7 +319,7 @@ mod tests {
             to: "ann@shop.example, zoe@shop.example".into(),
         };
         let (from, to) = check(&mail).unwrap();
-        let rules = Rules { networks: [].into(), explicit: true };
+        let rules = Rules { networks: [].into(), explicit: true, is_for_tenant: false };
         let content = (&from, &to[..], "Subject: x\r\n\r\nDATA\r\n");
         send(&rules, &mail, Login::Password(""), true, content, Instant::now() + MAIL_TIMEOUT).await
     }

@@ -70,7 +70,7 @@ impl Session {
         };
         let mut hasher = Sha256::new();
         hasher.update(self.connection_profile(&self.base).fingerprint());
-        hasher.update([u8::from(route.explicit), u8::from(route.verify)]);
+        hasher.update([route.reach_index(), u8::from(route.verify)]);
         for part in [self.base.as_str(), scope, username, password] {
             hasher.update((part.len() as u64).to_le_bytes());
             hasher.update(part);

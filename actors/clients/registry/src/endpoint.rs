@@ -70,6 +70,8 @@ pub enum EgressRule {
     /// redirects and token servers do not inherit it. Metadata, multicast and unspecified addresses
     /// stay blocked.
     ExplicitHost(String),
+    /// Like `ExplicitHost`, for a host that a tenant added. See [`kedge_egress::Rules::is_for_tenant`].
+    TenantHost(String),
 }
 
 /// Whether a registry may be accessed without TLS.

@@ -226,12 +226,17 @@ impl Session {
     pub(crate) fn route(&self, url: &Url) -> Route {
         let explicit = match &self.endpoint.egress {
             // The user who added the registry also configured its token servers.
-            EgressRule::ExplicitHost(host) => {
+            EgressRule::ExplicitHost(host) | EgressRule::TenantHost(host) => {
                 is_at(url, host) || self.endpoint.token_hosts.iter().any(|host| is_at(url, host))
             }
             EgressRule::PublicOnly => false,
         };
-        Route { explicit, verify: self.endpoint.tls_verify || !is_at(url, &self.endpoint.host) }
+        let is_for_tenant = matches!(self.endpoint.egress, EgressRule::TenantHost(_));
+        Route {
+            explicit,
+            is_for_tenant,
+            verify: self.endpoint.tls_verify || !is_at(url, &self.endpoint.host),
+        }
     }
 
     /// Returns the URL for a path on the registry.

@@ -1,8 +1,8 @@
 //! Selects the HTTP client for a request and converts its errors.
 //!
-//! There are four clients with separate connection pools. A connection to an explicitly added host,
+//! There are six clients with separate connection pools. A connection to an explicitly added host,
 //! or a connection without certificate verification, is therefore never reused for a request that
-//! lacks that setting. A registry with its own CA certificates or proxy has its own four clients.
+//! lacks that setting. A registry with its own CA certificates or proxy has its own clients.
 
 use crate::error::Error;
 use crate::limits::CLIENTS_MAX;
@@ -15,11 +15,12 @@ use std::sync::Arc;
 use tokio::time::Instant;
 use url::Url;
 
-/// Selects one of the four clients.
+/// Selects one of the clients.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) struct Route {
     /// The target is a host that was added explicitly.
     pub(crate) explicit: bool,
+    pub(crate) is_for_tenant: bool,
     /// The certificate is verified.
     pub(crate) verify: bool,
 }
@@ -72,8 +73,19 @@ impl From<SetupError> for Error {
     }
 }
 
-/// The clients for one set of certificates, indexed by `explicit` and `verify`.
-type Clients = [[Client; 2]; 2];
+/// The clients for one set of certificates, indexed by [`Route::reach_index`] and `verify`.
+type Clients = [[Client; 2]; 3];
+
+impl Route {
+    /// Distinguishes public hosts, a tenant's hosts and other explicit hosts.
+    pub(crate) const fn reach_index(self) -> u8 {
+        match (self.explicit, self.is_for_tenant) {
+            (false, _) => 0,
+            (true, true) => 1,
+            (true, false) => 2,
+        }
+    }
+}
 
 pub(crate) struct Transport {
     usual: Clients,
@@ -88,8 +100,8 @@ fn build(
     proxy: Option<&Proxy>,
 ) -> Result<Clients, SetupError> {
     let networks: Arc<[_]> = options.allowed_networks.clone().into();
-    let build = |explicit: bool, trust: Trust| {
-        let rules = Rules { networks: Arc::clone(&networks), explicit };
+    let build = |explicit: bool, is_for_tenant: bool, trust: Trust| {
+        let rules = Rules { networks: Arc::clone(&networks), explicit, is_for_tenant };
         Client::new(&kedge_egress::Options {
             user_agent: options.user_agent.clone(),
             reach: match proxy {
@@ -102,13 +114,13 @@ fn build(
         })
     };
     let verified = [options.extra_roots.as_slice(), roots].concat();
-    let pair = |explicit| -> Result<[Client; 2], SetupError> {
+    let pair = |explicit, is_for_tenant| -> Result<[Client; 2], SetupError> {
         Ok([
-            build(explicit, Trust::AnyCertificate)?,
-            build(explicit, Trust::Roots(verified.clone()))?,
+            build(explicit, is_for_tenant, Trust::AnyCertificate)?,
+            build(explicit, is_for_tenant, Trust::Roots(verified.clone()))?,
         ])
     };
-    Ok([pair(false)?, pair(true)?])
+    Ok([pair(false, true)?, pair(true, true)?, pair(true, false)?])
 }
 
 impl Transport {
@@ -120,7 +132,7 @@ impl Transport {
     fn client(&self, profile: ConnectionProfile<'_>) -> Result<Client, Fault> {
         let ConnectionProfile { route, roots, proxy } = profile;
         let choose = |clients: &Clients| {
-            clients[usize::from(route.explicit)][usize::from(route.verify)].clone()
+            clients[usize::from(route.reach_index())][usize::from(route.verify)].clone()
         };
         if roots.is_empty() && proxy.is_none() {
             return Ok(choose(&self.usual));

@@ -5,8 +5,9 @@
 
 use super::development;
 use super::listing::{self, ListedPackage, Listing, limits::TOML_BYTES_MAX};
-use super::places::{file_name, vcs_url, without_user};
+use super::places::{file_name, vcs_url};
 use super::{CatalogResult, Cataloger, CatalogerInput, Reads, Want};
+use kedge_artifact::credentials::without_credentials;
 use kedge_artifact::hash::Hash;
 use kedge_artifact::package::{Package, PackageKind};
 use std::collections::HashMap;
@@ -134,7 +135,7 @@ fn origin(source: &str) -> (Option<&'static str>, &'static str, String) {
         return (Some("git"), "vcs_url", url);
     }
     let url = source.split_once('+').map_or(source, |(_, url)| url);
-    (Some("registry"), "repository_url", without_user(url))
+    (Some("registry"), "repository_url", without_credentials(url).into_owned())
 }
 
 #[cfg(test)]

@@ -5,10 +5,11 @@
 //! skipped.
 
 use super::listing::{Listing, malformed};
-use super::places::{is_named, vcs_url, without_user};
+use super::places::{is_named, vcs_url};
 use super::yaml::{self, Yaml};
 use super::{CatalogResult, Cataloger, CatalogerInput, Reads, Want, blank};
 use crate::limits::MANIFEST_BYTES_MAX;
+use kedge_artifact::credentials::without_credentials;
 use kedge_artifact::hash::Hash;
 use kedge_artifact::package::{Package, PackageKind};
 use kedge_artifact::purl::{PurlParts, build};
@@ -58,7 +59,7 @@ fn locked(name: &str, entry: &Yaml<'_>) -> Option<Package> {
     match entry.field("source") {
         Some("git") => vcs = vcs_url(described("url"), described("resolved-ref")),
         Some("hosted") if !PUBLIC.contains(&described("url").trim_end_matches('/')) => {
-            repository = without_user(described("url"));
+            repository = without_credentials(described("url")).into_owned();
         }
         Some(_) | None => {}
     }

@@ -99,7 +99,7 @@ pub use fingerprint::SETTINGS_FILES;
 pub use java::skim::{Contents, Skim};
 pub use marks::may_be_metadata;
 pub use package_files::is_package_file;
-pub use places::{has_credentials, without_user};
+pub use places::has_credentials;
 pub use selection::{BINARY, BINARY_ABOUT, Choice, Selection, SelectionError};
 
 use crate::declaration::Declaration;

@@ -1,14 +1,12 @@
 //! Helpers for paths in an image, and for source URLs with credentials removed.
 
 use super::text::is_token;
-
-/// Bytes of a URL that are searched for credentials. Signed URLs have up to about 2,000.
-const URL_BYTES_MAX: usize = 4096;
+use kedge_artifact::credentials::{self, without_credentials};
 
 /// Builds `git+<url>@<revision>`, the SPDX download location format that purl-spec requires for
 /// `vcs_url`.
 pub(super) fn vcs_url(url: &str, revision: &str) -> String {
-    let url = without_user(url);
+    let url = without_credentials(url);
     if !is_token(&url) || !is_token(revision) {
         return String::new();
     }
@@ -16,49 +14,12 @@ pub(super) fn vcs_url(url: &str, revision: &str) -> String {
     format!("{tool}{url}@{revision}")
 }
 
-/// Parts of the names of query parameters that carry credentials.
-const SECRET_PARAMETERS: [&str; 7] =
-    ["token", "key", "secret", "sig", "auth", "pass", "credential"];
-
-/// Removes the user, the password and secret query parameters from a URL. Other text may precede the URL.
-#[must_use]
-pub fn without_user(url: &str) -> String {
-    let Some((scheme, rest)) = url.split_once("://") else { return url.to_owned() };
-    let end = rest.find(['/', '?', '#']).unwrap_or(rest.len());
-    let rest = rest[..end].rfind('@').map_or(rest, |at| &rest[at + 1..]);
-
-    let (rest, fragment) = rest.split_at(rest.find('#').unwrap_or(rest.len()));
-    let Some((address, query)) = rest.split_once('?') else {
-        return format!("{scheme}://{rest}{fragment}");
-    };
-
-    let is_secret = |parameter: &&str| {
-        let name = parameter.split('=').next().unwrap_or_default().to_ascii_lowercase();
-        SECRET_PARAMETERS.iter().any(|part| name.contains(part))
-    };
-    let parameters: Vec<&str> = query.split('&').filter(|it| !is_secret(it)).collect();
-    let mark = if parameters.is_empty() { "" } else { "?" };
-    format!("{scheme}://{address}{mark}{}{fragment}", parameters.join("&"))
-}
-
 /// Returns true if a text has a login for npm, or a URL that may contain credentials.
 #[must_use]
 pub fn has_credentials(bytes: &[u8]) -> bool {
     let keys = ["_authToken", "_auth=", "_auth =", ":_password"];
     keys.iter().any(|key| memchr::memmem::find(bytes, key.as_bytes()).is_some())
-        || has_secret_url(bytes)
-}
-
-fn has_secret_url(bytes: &[u8]) -> bool {
-    memchr::memmem::find_iter(bytes, b"://").any(|at| {
-        let rest = &bytes[at..bytes.len().min(at + URL_BYTES_MAX)];
-        let is_end = |byte: &u8| byte.is_ascii_whitespace() || b"\"'<>".contains(byte);
-        let url = rest.split(is_end).next().unwrap_or_default();
-
-        // `git` is the user of nearly every SSH URL.
-        let url = String::from_utf8_lossy(url);
-        url.contains(['@', '?']) && !url.starts_with("://git@") && without_user(&url) != url
-    })
+        || credentials::has_credentials(bytes)
 }
 
 /// Yields the components of a path, last first.
@@ -104,7 +65,6 @@ mod tests {
         let url = vcs_url("https://me:secret@example.org/a.git", "abc");
         assert_eq!(url, "git+https://example.org/a.git@abc");
         assert_eq!(vcs_url("git@example.org:a/b.git", "abc"), "git+git@example.org:a/b.git@abc");
-        assert_eq!(without_user("https://example.org/@a"), "https://example.org/@a");
         assert_eq!(vcs_url("https://example.org/a b", "abc"), "");
     }
 

@@ -155,7 +155,7 @@ pub fn squash_while(
     let is_listed = squash.may_list_files();
     let files = if options.files && is_listed { squash.files() } else { Vec::new() };
     let (extras, altered) = squash.extras(options, image.config.is_some());
-    let sbom = Sbom {
+    let mut sbom = Sbom {
         schema: SBOM_SCHEMA,
         generator: Generator {
             name: "kedge".into(),
@@ -176,6 +176,7 @@ pub fn squash_while(
         authorship: Authorship::default(),
         license_texts,
     };
+    sbom.remove_credentials();
     Ok(Analysis { sbom, files, extras, altered })
 }
 

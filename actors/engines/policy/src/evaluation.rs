@@ -137,6 +137,21 @@ pub fn with_cve(cve: Option<&str>, message: &str) -> String {
     cve.map_or_else(|| message.to_owned(), |cve| format!("{cve}: {message}"))
 }
 
+/// Hides the secrets in a message that quotes a line of a Dockerfile. Rules and trigger IDs use the line
+/// itself.
+pub(crate) fn without_secrets(gate: &str, message: &str) -> String {
+    const QUOTE: &str = " for line '";
+
+    match message.split_once(QUOTE).filter(|_| gate == "dockerfile") {
+        Some((rule, line)) => {
+            let line =
+                kedge_layers::extras::secrets::redact(line.strip_suffix('\'').unwrap_or(line));
+            format!("{rule}{QUOTE}{line}'")
+        }
+        None => message.to_owned(),
+    }
+}
+
 impl PolicyFinding {
     /// Returns true if the trigger ID identifies a vulnerability in a package.
     #[must_use]
@@ -225,6 +240,15 @@ pub struct Evaluation {
 }
 
 impl Evaluation {
+    /// Hides the secrets in the messages that earlier releases stored.
+    #[must_use]
+    pub fn without_secrets(mut self) -> Self {
+        for finding in self.findings.iter_mut().filter(|finding| finding.gate == "dockerfile") {
+            finding.message = without_secrets(&finding.gate, &finding.message);
+        }
+        self
+    }
+
     /// Adds the CVE ID to each result that names a finding by another ID.
     pub fn add_cves(&mut self, findings: &[Finding]) {
         let by_advisory: HashMap<&str, &Finding> =

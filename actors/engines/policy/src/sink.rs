@@ -3,7 +3,9 @@
 
 use crate::allowlist::ActiveAllowlists;
 use crate::document::{PolicyRule, RuleSet};
-use crate::evaluation::{Action, AllowlistMatch, EvaluationProblem, PolicyFinding};
+use crate::evaluation::{
+    Action, AllowlistMatch, EvaluationProblem, PolicyFinding, without_secrets,
+};
 use crate::gates::{Gate, Trigger};
 use crate::ids::{message_id, message_ids, vulnerability_id};
 use crate::limits::{FINDINGS_BYTES_MAX, FINDINGS_MAX, FINDINGS_PER_RULE_MAX};
@@ -193,7 +195,11 @@ impl<'s, 'a> Sink<'s, 'a> {
         let older = || message_ids(gate, trigger, &message, earlier);
         let find =
             |allowances: &mut ActiveAllowlists<'_>, id: &str| allowances.find(gate, id, older);
-        self.fire_with(|| message_id(gate, trigger, &message), find, || message.clone());
+        self.fire_with(
+            || message_id(gate, trigger, &message),
+            find,
+            || without_secrets(gate, &message),
+        );
     }
 
     /// Reports a finding with an explicit trigger ID.

@@ -175,7 +175,7 @@ fn is_tag_value(bytes: &[u8]) -> bool {
 pub fn read_document(bytes: &[u8]) -> Result<Document, SbomError> {
     let (format, bytes) = unwrap_document(bytes)?;
     let bytes = &*bytes;
-    match format {
+    let mut document = match format {
         Format::Native => native::document(bytes),
         Format::CycloneDxJson(_) => cyclonedx::from_bytes(bytes),
         Format::CycloneDxXml(_) => cyclonedx::from_xml(bytes),
@@ -183,7 +183,10 @@ pub fn read_document(bytes: &[u8]) -> Result<Document, SbomError> {
         Format::SpdxTagValue => spdx::from_tag_value(bytes),
         Format::Spdx3 => spdx3::from_bytes(bytes),
         Format::Syft => syft::from_bytes(bytes),
-    }
+    }?;
+
+    document.sbom.remove_credentials();
+    Ok(document)
 }
 
 /// Parses a document in any supported format and returns only the SBOM.

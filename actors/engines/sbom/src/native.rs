@@ -112,6 +112,7 @@ pub fn from_bytes(bytes: &[u8]) -> Result<Sbom, SbomError> {
     check_packages(sbom.packages.len())?;
 
     compatibility::remove_gaps(&mut sbom);
+    sbom.remove_credentials();
     Ok(sbom)
 }
 

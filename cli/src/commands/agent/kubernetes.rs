@@ -65,7 +65,8 @@ pub(super) async fn run(
         (Some(address), Some(certificate), Some(key)) => {
             let server = Server::open(address, certificate, key).await.map_err(Failure::error)?;
             // Each admission request carries its own webhook key, so this client needs no login.
-            let anonymous = Connection { login: None, account: None, ..connection(session)? };
+            let anonymous =
+                Connection { login: None, job_login: None, account: None, ..connection(session)? };
             let (has_open, open) = (!args.open.is_empty(), args.open);
             let is_open: IsOpen =
                 Arc::new(move |name: &str| open.iter().any(|pattern| wildcard(pattern, name)));

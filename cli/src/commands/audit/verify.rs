@@ -1,7 +1,8 @@
 //! Verification of an audit export: pages of records, each followed by a signed checkpoint.
 //!
 //! The first checkpoint must start at the beginning of the log. Each later checkpoint must start
-//! where the previous checkpoint ended. The last checkpoint must state that the log ended there.
+//! where the previous checkpoint ended. The last checkpoint must state that the log ended there. The
+//! export of a period may start and end anywhere.
 
 use crate::exit::Failure;
 use base64::Engine as _;
@@ -9,6 +10,8 @@ use base64::engine::general_purpose::STANDARD;
 use kedge_api::kedge::audit::{AuditCheckpoint, AuditRecord};
 use kedge_fetch::bundle::PublicKey;
 use serde::{Deserialize, Serialize};
+
+const PERIOD_HINT: &str = "if the export was made with --since or --until, pass --period";
 
 /// A line of an export.
 #[derive(Debug, Serialize, Deserialize)]
@@ -52,11 +55,29 @@ pub(super) struct Verifier {
     checkpoint: Option<AuditCheckpoint>,
     /// Records that a valid checkpoint covers.
     count: usize,
+    is_of_period: bool,
+    /// The number and the time of the first record.
+    first: Option<(u64, String)>,
 }
 
 impl Verifier {
-    pub(super) const fn new(keys: Vec<PublicKey>) -> Self {
-        Self { keys, page: Vec::new(), previous: None, checkpoint: None, count: 0 }
+    pub(super) const fn new(keys: Vec<PublicKey>, is_of_period: bool) -> Self {
+        Self {
+            keys,
+            page: Vec::new(),
+            previous: None,
+            checkpoint: None,
+            count: 0,
+            is_of_period,
+            first: None,
+        }
+    }
+
+    /// Describes the records so far.
+    pub(super) fn period(&self) -> Option<String> {
+        let (number, at) = self.first.as_ref()?;
+        let last = self.previous.as_ref()?;
+        Some(format!("the export has the records {number} ({at}) to {} ({})", last.number, last.at))
     }
 
     pub(super) fn add(&mut self, line: Line) -> Result<(), Failure> {
@@ -85,6 +106,7 @@ impl Verifier {
         if !self.previous.as_ref().is_none_or(is_linked) {
             return Err(broken(format!("record {number} does not follow the previous record")));
         }
+        self.first.get_or_insert_with(|| (number, record.at.clone()));
         self.previous = Some(record.clone());
         self.page.push(record);
         Ok(())
@@ -93,12 +115,14 @@ impl Verifier {
     fn add_checkpoint(&mut self, checkpoint: AuditCheckpoint) -> Result<(), Failure> {
         self.check_signature(&checkpoint)?;
         let AuditCheckpoint { after, last, dropped_through, .. } = checkpoint;
-        let expected = self.checkpoint.as_ref().map_or(0, |previous| previous.last);
+        let start = if self.is_of_period { after } else { 0 };
+        let expected = self.checkpoint.as_ref().map_or(start, |previous| previous.last);
         if after != expected {
             return Err(broken(format!(
                 "records are missing or out of order: expected those after {expected}, found those \
                  after {after}"
-            )));
+            ))
+            .hint(PERIOD_HINT));
         }
         if self.checkpoint.as_ref().is_some_and(|previous| previous.cluster != checkpoint.cluster) {
             return Err(broken(format!("the records after {after} are from another cluster")));
@@ -138,10 +162,10 @@ impl Verifier {
     /// Returns the number of verified records and the final checkpoint.
     pub(super) fn finish(self) -> Result<(usize, AuditCheckpoint), Failure> {
         match self.checkpoint {
-            Some(end) if end.is_end => Ok((self.count, end)),
+            Some(end) if end.is_end || self.is_of_period && self.page.is_empty() => Ok((self.count, end)),
             Some(AuditCheckpoint { last, .. }) => Err(broken(format!(
                 "the export is truncated: it has no final checkpoint, and is verified only up to {last}"
-            ))),
+            )).hint(PERIOD_HINT)),
             None if self.page.is_empty() => Err(empty()),
             None => {
                 let text = "the export has no signed checkpoint: it was truncated, or written by an \

@@ -132,14 +132,30 @@ pub(super) fn diff(changes: &[Change]) -> String {
     let mut patch = String::new();
 
     for Change { path, before, after } in changes {
-        let old_name = before.as_ref().map_or("/dev/null".to_owned(), |_| format!("a/{path}"));
+        let old_name =
+            before.as_ref().map_or("/dev/null".to_owned(), |_| quoted(&format!("a/{path}")));
         let before = String::from_utf8_lossy(before.as_deref().unwrap_or_default());
         let after = String::from_utf8_lossy(after);
 
         let diff = TextDiff::from_lines(&*before, &*after);
-        patch += &diff.unified_diff().header(&old_name, &format!("b/{path}")).to_string();
+        patch += &diff.unified_diff().header(&old_name, &quoted(&format!("b/{path}"))).to_string();
     }
     if patch.is_empty() { patch } else { format!("\n{patch}") }
+}
+
+/// Quotes a path as Git does, so that its control characters never reach a terminal.
+fn quoted(path: &str) -> String {
+    let is_special = |character: char| character.is_control() || matches!(character, '"' | '\\');
+    if !path.contains(is_special) {
+        return path.to_owned();
+    }
+
+    let escape = |byte: u8| match byte {
+        b'"' | b'\\' => format!("\\{}", char::from(byte)),
+        b' '..=b'~' => char::from(byte).to_string(),
+        _ => format!("\\{byte:03o}"),
+    };
+    format!("\"{}\"", path.bytes().map(escape).collect::<String>())
 }
 
 /// Writes all files or none: every new version is complete on disk before the first replaces its file.

@@ -129,6 +129,8 @@ fn kubernetes(args: &KubernetesArgs) -> Result<String, Failure> {
     for row in &args.set {
         set(&mut facts, row)?;
     }
+    check_tls(&facts)?;
+
     let Ok(count @ (0 | 1 | 3 | 5)) = facts[".Values.replicas"].parse::<u32>() else {
         return Err(Failure::usage(
             "replicas must be 1, 3 or 5, or 0 to stop all nodes; an even number adds no fault tolerance",
@@ -146,6 +148,25 @@ fn kubernetes(args: &KubernetesArgs) -> Result<String, Failure> {
     facts.insert("(include \"kedge.hasBackendProtocol\" .)".into(), String::new());
     facts.insert("(include \"kedge.needsTraefikTransport\" .)".into(), String::new());
     fill(KUBERNETES, &with_image(facts))
+}
+
+/// The equivalent of the check in the chart's `checks.yaml`.
+fn check_tls(facts: &TemplateValues) -> Result<(), Failure> {
+    let value = |name: &str| facts[&format!(".Values.{name}")].as_str();
+    let is_plain = |(name, secret): &(&str, &str)| {
+        !["", "ClusterIP"].contains(&value(name)) && value(secret).is_empty()
+    };
+
+    let mut published =
+        [("serviceType", "tlsSecret"), ("ingressHost", "ingressTlsSecret")].into_iter();
+    match published.find(is_plain).filter(|_| value("allowHttp") != "true") {
+        Some((name, secret)) => {
+            let hint = format!("set {secret}, or allowHttp=true if a proxy adds TLS");
+            Err(Failure::usage(format!("{name} would publish the login over plain HTTP"))
+                .hint(hint))
+        }
+        None => Ok(()),
+    }
 }
 
 /// Adds the equivalent of `kedge.image` in the chart's `_helpers.tpl`.

@@ -215,6 +215,7 @@ fn connect(session: &Session, args: &MigrateArgs) -> Result<Anchore, Failure> {
     let connection = Connection {
         urls: vec![url],
         login: Some((args.username.clone(), password)),
+        job_login: None,
         account: None,
         cacert: args.anchore_cacert.clone(),
         insecure: args.anchore_insecure,

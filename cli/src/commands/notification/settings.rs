@@ -66,7 +66,7 @@ pub(crate) struct SettingsArgs {
     any_certificate: Option<bool>,
     #[command(flatten)]
     options: options::OptionArgs,
-    /// Event type to send; * is a wildcard, and ':error' selects only failures (repeatable)
+    /// Event type to send, or 'none'; * is a wildcard, and ':error' selects only failures (repeatable)
     #[arg(long, value_name = "TYPE[:LEVEL]", help_heading = "Events")]
     on: Vec<String>,
     /// Only new vulnerabilities of this severity or higher; 'any' clears the filter

@@ -10,6 +10,7 @@ use kedge_artifact::finding::{Finding, Suppressed};
 use kedge_artifact::package::{Package, PackageId};
 use kedge_artifact::project::ProjectIndex;
 use kedge_layers::dockerfile;
+use kedge_layers::extras::secrets::redact;
 use owo_colors::OwoColorize;
 use std::cmp::Reverse;
 use std::collections::HashMap;
@@ -142,7 +143,7 @@ fn layer_headings(content: &Content) -> HashMap<Digest, String> {
 
     let heading = |index: usize| {
         let step = steps.get(index).filter(|_| steps.len() == layers.len());
-        let instruction = step.and_then(|step| dockerfile::instruction(&step.created_by));
+        let instruction = step.and_then(|step| dockerfile::instruction(&redact(&step.created_by)));
         let keyword = instruction.as_deref().and_then(|text| text.split(' ').next());
         let keyword = keyword.map(|word| format!(", from {word}")).unwrap_or_default();
         format!("Layer {} of {}{keyword}", index + 1, layers.len())

@@ -35,7 +35,7 @@ pub(crate) struct TrustFlags {
     #[arg(long, value_name = "FILE")]
     signers: Option<PathBuf>,
     #[command(flatten)]
-    signer: SignerFlags,
+    pub(crate) signer: SignerFlags,
 }
 
 #[derive(Default, Deserialize)]

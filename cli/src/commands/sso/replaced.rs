@@ -1,7 +1,6 @@
 //! Reports the settings that were lost when a provider was replaced.
 
 use super::mapping_text;
-use crate::commands::user::ADMIN_ACCOUNT;
 use crate::text::shell;
 use kedge_api::kedge::providers::IdentityProvider;
 
@@ -24,12 +23,7 @@ fn optional_flags(provider: &IdentityProvider) -> Vec<String> {
     let unless_empty = |name: &str, value: &str| (!value.is_empty()).then(|| flag(name, value));
     let mut flags = Vec::new();
     flags.extend((provider.label != provider.name).then(|| flag("label", &provider.label)));
-    // The warning must not recommend the account that makes every user an administrator.
-    let account = provider
-        .new_users
-        .as_deref()
-        .map(|name| if name == ADMIN_ACCOUNT { "ACCOUNT" } else { name });
-    flags.extend(account.map(|account| flag("new-users", account)));
+    flags.extend(provider.new_users.as_deref().map(|account| flag("new-users", account)));
     flags.extend(provider.groups.iter().map(|mapping| flag("group", &mapping_text(mapping))));
     flags.extend((!provider.certificates.is_empty()).then(|| flag("provider-cacert", "FILE")));
     if let Some(settings) = &provider.open_id {

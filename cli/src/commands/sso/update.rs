@@ -36,8 +36,7 @@ struct CommonChanges {
     /// Set the text of the login button
     #[arg(long, value_name = "TEXT")]
     label: Option<String>,
-    /// Create users in this account at first login. In admin, every user becomes an administrator:
-    /// use another account, and --group for roles
+    /// Create users in this account at first login. They get their roles from --group
     #[arg(long, value_name = "ACCOUNT")]
     new_users: Option<String>,
     /// Allow only existing users to log in

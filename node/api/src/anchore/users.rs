@@ -134,6 +134,9 @@ pub struct User {
     /// True for a user of the account `admin` who is not an administrator. Otherwise omitted.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub kedge_limited: bool,
+    /// True for the user of a trust rule. Otherwise omitted.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub kedge_trust_rule: bool,
     /// The roles that are limited to a team's assets. Omitted if there are none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub kedge_team_roles: Vec<UserTeamRole>,

@@ -2,6 +2,7 @@
 
 use crate::routes::Access::InSystem;
 use crate::routes::ApiFamily;
+use kedge_artifact::time::Timestamp;
 use kedge_model::audit::{Checkpoint, hash};
 use kedge_model::permission::Permission;
 use serde::{Deserialize, Serialize};
@@ -19,6 +20,10 @@ operations! {
     /// Export a page of all retained audit records with a signed checkpoint
     ExportAuditRecords: GET "/kedge/v1/audit/export", InSystem(Permission::ListAuditRecords),
         query: AuditExportQuery => AuditExportPage;
+
+    /// List every user, API key and trust rule with its effective rights and last use
+    GetAccessReview: GET "/kedge/v1/audit/access", InSystem(Permission::ListAuditRecords)
+        => AccessReview;
 
     /// Get the public key that verifies audit checkpoints
     GetAuditKey: GET "/kedge/v1/audit/key", InSystem(Permission::ListAuditRecords) => AuditKey;
@@ -49,8 +54,12 @@ pub struct AuditQuery {
     /// Filter by whether the request succeeded.
     #[cfg_attr(test, param(inline))]
     pub outcome: Option<AuditOutcome>,
-    /// Any part of the account, address, request ID, operation, path or subject, ignoring case.
+    /// Any part of the account, address, request ID, operation, path, subject or changes, ignoring case.
     pub text: Option<String>,
+    /// Return only records from this time on (RFC 3339).
+    pub since: Option<String>,
+    /// Return only records before this time (RFC 3339).
+    pub until: Option<String>,
 }
 
 states! {
@@ -85,11 +94,27 @@ pub struct AuditRecord {
     /// `done` for a successful request, the error code for a rejected request, or `dropped` for a
     /// notice of dropped records.
     pub outcome: String,
+    /// The changed fields of users, roles, keys and settings. Omitted if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub changes: Vec<AuditChange>,
     /// Hash of the previous record.
     pub previous: String,
     /// Hash of this record: SHA-256 of `previous` and the fields above, in order. Each value is
     /// encoded as its length in bytes, a colon, the text and a comma.
     pub hash: String,
+}
+
+/// One field of an object, before and after a request. Secrets are replaced by a note.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
+pub struct AuditChange {
+    /// The kind and the name, such as `team shop in acme`.
+    pub object: String,
+    pub field: String,
+    /// Empty if the field had no value.
+    pub before: String,
+    /// Empty if the field no longer has a value.
+    pub after: String,
 }
 
 impl AuditRecord {
@@ -109,7 +134,11 @@ impl AuditRecord {
             &self.subject,
             &self.outcome,
         ];
-        hash(&fields.map(String::as_str)).to_string() == self.hash
+        let changes =
+            self.changes.iter().flat_map(|it| [&it.object, &it.field, &it.before, &it.after]);
+
+        let fields: Vec<&str> = fields.into_iter().chain(changes).map(String::as_str).collect();
+        hash(&fields).to_string() == self.hash
     }
 
     /// Returns true if this record directly follows `before` in the hash chain.
@@ -139,6 +168,10 @@ pub struct AuditPage {
 pub struct AuditExportQuery {
     /// `last` of the previous page's checkpoint (default: 0, the first page).
     pub after: Option<u64>,
+    /// Start at this time (RFC 3339).
+    pub since: Option<String>,
+    /// Stop before this time (RFC 3339). The page after the period has no records.
+    pub until: Option<String>,
 }
 
 /// Response of `GET /kedge/v1/audit/export`.
@@ -190,6 +223,60 @@ impl AuditCheckpoint {
         let Self { cluster, at, after, last, digest, dropped_through, is_end, .. } = self.clone();
         Checkpoint { cluster, at, after, last, digest, dropped_through, is_end }.signed_text()
     }
+}
+
+/// Response of `GET /kedge/v1/audit/access`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
+pub struct AccessReview {
+    pub at: Timestamp,
+    /// Sorted by user. Each user's keys follow the user.
+    pub entries: Vec<AccessEntry>,
+}
+
+states! {
+    /// What an entry of an access review describes.
+    AccessEntryKind { User = "user", Key = "key", TrustRule = "trust_rule" }
+}
+
+/// A user, an API key or a trust rule.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
+pub struct AccessEntry {
+    pub kind: AccessEntryKind,
+    pub name: String,
+    /// The user that a key or trust rule acts as.
+    pub username: String,
+    /// The user's account.
+    pub account: String,
+    /// How the entry authenticates: `password`, `sso:PROVIDER`, `key`, a trust rule's issuer, or `none`.
+    pub login: String,
+    /// `active`, `expired`, `revoked`, or `disabled` if the user or the account is.
+    pub status: String,
+    /// Empty unless the status is `active`.
+    pub rights: Vec<AccessRights>,
+    pub created_at: Timestamp,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expires_at: Option<Timestamp>,
+    /// Accurate to ten minutes. A user's keys do not count for the user. Omitted if no use is recorded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_used_at: Option<Timestamp>,
+}
+
+/// What an entry may do in one account or team.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
+pub struct AccessRights {
+    /// `*` for all accounts and the system.
+    pub account: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub team: Option<String>,
+    /// The user's roles there, directly or through groups.
+    pub roles: Vec<String>,
+    /// The role that limits a key.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub scope: Option<String>,
+    pub permissions: Vec<String>,
 }
 
 /// Response of `GET /kedge/v1/audit/key`.

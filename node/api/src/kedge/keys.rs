@@ -49,9 +49,12 @@ pub struct Key {
     /// Role that the key is restricted to. Omitted if the key has all of its user's permissions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scope: Option<String>,
-    /// Whether the key is valid only in its user's own account.
+    /// Whether the key is valid in only one account.
     #[serde(default)]
     pub account_only: bool,
+    /// The only account in which the key is valid, if there is one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub valid_in: Option<String>,
     pub created_at: Timestamp,
     /// Expiration time.
     pub expires_at: Timestamp,
@@ -92,6 +95,9 @@ pub struct KeyRequest {
     /// `scope` and cluster version 10.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub account_only: bool,
+    /// Makes the key act in this account, and in no other. Such a key cannot manage users.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub valid_in: Option<String>,
     /// Key owner (default: the caller).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub username: Option<String>,

@@ -48,6 +48,7 @@ pub mod support;
 pub mod team_roles;
 pub mod teams;
 pub mod triage;
+pub mod trust;
 pub mod users;
 pub mod vex;
 pub mod waivers;
@@ -91,6 +92,7 @@ join_operations!(
     roles,
     keys,
     sessions,
+    trust,
     providers,
     audit,
     repositories,

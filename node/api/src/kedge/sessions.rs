@@ -1,4 +1,5 @@
-//! Browser sessions, which use an HTTP-only cookie and a CSRF token for requests that make changes.
+//! Sessions. A browser uses an HTTP-only cookie, and a CSRF token for requests that make changes.
+//! `kedgectl` sends its session's token in place of the password.
 
 use crate::anchore::users::Secret;
 use crate::routes::Access::{AnyUser, Open};
@@ -25,6 +26,11 @@ operations! {
     /// Log in from a browser and set a session cookie
     BeginSession: POST "/kedge/v1/session", Open,
         body: SessionRequest => Session,
+        .limit(ConcurrencyLimit::Logins).repeat(Repeat::Idempotent);
+
+    /// Log in from a command line, and get a revocable token that replaces the password
+    BeginCliSession: POST "/kedge/v1/cli-sessions", Open,
+        body: SessionRequest => CliSession,
         .limit(ConcurrencyLimit::Logins).repeat(Repeat::Idempotent);
 
     /// Get the current session
@@ -65,6 +71,22 @@ pub struct Session {
     #[cfg_attr(test, schema(value_type = String))]
     pub csrf_token: Secret,
     /// Absolute expiration time, regardless of activity.
+    pub expires_at: Timestamp,
+}
+
+/// Starts the token of a [`CliSession`].
+pub const CLI_TOKEN_PREFIX: &str = "kedgelogin_";
+
+/// Response of `POST /kedge/v1/cli-sessions`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(ToSchema))]
+pub struct CliSession {
+    pub username: String,
+    /// The user's account.
+    pub account: String,
+    /// Send as the password, or as a bearer token.
+    #[cfg_attr(test, schema(value_type = String))]
+    pub token: Secret,
     pub expires_at: Timestamp,
 }
 

@@ -61,7 +61,7 @@ pub struct SignerSettings {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trusted_root: Option<String>,
     /// Limits the signer to these kinds of attachment: `signature`, `provenance`, `sbom`, `vex` or
-    /// `other`. Default: all kinds.
+    /// `other`. Default: all except `vex`, which hides findings.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trusted_for: Option<Vec<String>>,
 }
@@ -75,7 +75,10 @@ impl SignerSettings {
             (None, Some(issuer), Some(identity)) => SigningMethod::Keyless { issuer, identity },
             _ => return Err("a signer needs either public_key, or both issuer and identity"),
         };
-        let trusted_for = trusted_for.as_deref().map(parse_kinds).transpose()?.flatten();
+        let trusted_for = match trusted_for {
+            Some(names) => parse_kinds(&names)?,
+            None => Some(Kind::SIGNABLE.into_iter().filter(|kind| *kind != Kind::Vex).collect()),
+        };
         Ok(attestation::Signer { name, method, trusted_root, trusted_for })
     }
 }
@@ -95,8 +98,9 @@ fn parse_kinds(names: &[String]) -> Result<Option<Vec<Kind>>, &'static str> {
 impl From<attestation::Signer> for SignerSettings {
     fn from(signer: attestation::Signer) -> Self {
         let attestation::Signer { name: _, method, trusted_root, trusted_for } = signer;
-        let names = |kinds: Vec<Kind>| kinds.iter().map(|kind| kind.as_str().to_owned()).collect();
-        let common = Self { trusted_root, trusted_for: trusted_for.map(names), ..Self::default() };
+        let kinds = trusted_for.unwrap_or_else(|| Kind::SIGNABLE.to_vec());
+        let names = kinds.iter().map(|kind| kind.as_str().to_owned()).collect();
+        let common = Self { trusted_root, trusted_for: Some(names), ..Self::default() };
         match method {
             SigningMethod::Key { public_key, require_log } => {
                 Self { public_key: Some(public_key), require_log, ..common }
@@ -129,8 +133,8 @@ pub struct Signer {
     /// The text of a private Sigstore instance's `trusted_root.json`. It replaces the public root.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trusted_root: Option<String>,
-    /// Limits the signer to these kinds of attachment: `signature`, `provenance`, `sbom`, `vex` or
-    /// `other`. Default: all kinds.
+    /// The kinds of attachment that the signer is trusted for: `signature`, `provenance`, `sbom`, `vex`
+    /// or `other`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trusted_for: Option<Vec<String>>,
     /// SHA-256 of the public key.

@@ -32,8 +32,7 @@ pub struct NewUserRequest {
     /// The identity provider that the user logs in through.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub idp_name: Option<String>,
-    /// The user's only role in the account (default: none). Must be `full-control` in the `admin`
-    /// account.
+    /// The user's only role in the account (default: none).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub role: Option<String>,
 }

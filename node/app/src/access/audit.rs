@@ -2,24 +2,25 @@
 //!
 //! A change is recorded by its own command. Rejected requests and actions that change no replicated
 //! state are queued in memory and written in batches. `export` serves the log as signed pages,
-//! and `search` filters it.
+//! `search` filters it, and `review` lists who has which rights now.
 
 mod export;
+mod review;
 mod search;
 
 use crate::Context;
 use crate::access::authentication;
 use crate::access::logins::KEY_USER;
 use crate::error::AppError;
-use crate::handler::Handlers;
+use crate::handler::{Handlers, time};
 use crate::identity::Identity;
 use crate::limits::{
     AUDIT_PAGE_DEFAULT, AUDIT_PAGE_MAX, AUDIT_WAITING_MAX, AUDIT_WRITE_WAIT, REJECTION_WINDOW_MS,
     REJECTIONS_PER_HOUR_MAX,
 };
 use kedge_api::kedge::audit::{
-    AuditPage, AuditQuery, AuditRecord, GetRetention, ListAuditRecords, Operations, Retention,
-    UpdateRetention,
+    AuditChange, AuditPage, AuditQuery, AuditRecord, GetRetention, ListAuditRecords, Operations,
+    Retention, UpdateRetention,
 };
 use kedge_artifact::digest::Digest;
 use kedge_artifact::time::Timestamp;
@@ -27,7 +28,9 @@ use kedge_model::audit::{self, Attempt, Audited, Origin, RETENTION_SINCE};
 use kedge_model::command::Command;
 use kedge_model::limits::{ATTEMPTS_MAX, AUDIT_TEXT_BYTES_MAX};
 use kedge_model::tokens::{AccountName, Caller};
+use kedge_state::row::StateError;
 use kedge_state::{audit as state, version};
+use kedge_storage::kv::View;
 use parking_lot::Mutex;
 use std::collections::{HashSet, VecDeque};
 use std::future::Future;
@@ -43,9 +46,36 @@ pub(crate) fn handlers() -> Handlers<Operations> {
     Handlers::new()
         .add(list_audit_records)
         .add(export::export_audit_records)
+        .add(review::get_access_review)
         .add(export::get_audit_key)
         .add(get_retention)
         .add(update_retention)
+}
+
+/// The times from `since` up to, but not including, `until`.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+struct Period {
+    since: Option<Timestamp>,
+    until: Option<Timestamp>,
+}
+
+impl Period {
+    fn parse(since: Option<String>, until: Option<String>) -> Result<Self, AppError> {
+        let since = since.map(|text| time("since", &text)).transpose()?;
+        let until = until.map(|text| time("until", &text)).transpose()?;
+
+        if since.zip(until).is_some_and(|(since, until)| since >= until) {
+            return Err(AppError::invalid("since must be earlier than until"));
+        }
+        Ok(Self { since, until })
+    }
+
+    /// Returns the numbers of the last record before the period, and of its last record.
+    fn numbers(self, view: &dyn View) -> Result<(u64, u64), StateError> {
+        let last_before = |time: Option<Timestamp>| time.map(|it| state::last_before(view, it));
+        let after = last_before(self.since).unwrap_or(Ok(0))?;
+        Ok((after, last_before(self.until).unwrap_or(Ok(u64::MAX))?))
+    }
 }
 
 /// Returns the records after a number, or the newest records, oldest first. Without filters, the
@@ -55,8 +85,9 @@ async fn list_audit_records(
     _: &Identity,
     ListAuditRecords { query }: ListAuditRecords,
 ) -> Result<AuditPage, AppError> {
-    let AuditQuery { after, limit, before, username, outcome, text } = query;
-    let filter = search::Filter { username, outcome, text: text.map(|text| text.to_lowercase()) };
+    let AuditQuery { after, limit, before, username, outcome, text, since, until } = query;
+    let text = text.map(|text| text.to_lowercase());
+    let filter = search::Filter { username, outcome, text, period: Period::parse(since, until)? };
     if after.is_some() && (before.is_some() || filter != search::Filter::default()) {
         return Err(AppError::invalid("after cannot be combined with before or a filter"));
     }
@@ -90,6 +121,13 @@ async fn update_retention(
 }
 
 fn record_to_api(row: audit::AuditRecord) -> AuditRecord {
+    let to_api = |audit::FieldChange { object, field, before, after }| AuditChange {
+        object,
+        field,
+        before,
+        after,
+    };
+
     AuditRecord {
         hash: row.hash().to_string(),
         number: row.number,
@@ -102,6 +140,7 @@ fn record_to_api(row: audit::AuditRecord) -> AuditRecord {
         path: row.origin.path,
         subject: row.subject,
         outcome: row.outcome,
+        changes: row.changes.into_iter().map(to_api).collect(),
         previous: Digest::from_bytes(row.previous).to_string(),
     }
 }
@@ -150,7 +189,7 @@ struct QueueState {
 
 impl QueueState {
     /// Queues a rejection, unless this hour already has an equal one or has reached its limit.
-    fn push_rejection(&mut self, attempt: Attempt) {
+    fn push_rejection(&mut self, attempt: Attempt, subject: &str) {
         if attempt.at.0.abs_diff(self.window_start.0) > REJECTION_WINDOW_MS {
             (self.window_start, self.seen, self.has_overflowed) =
                 (attempt.at, HashSet::new(), false);
@@ -158,13 +197,13 @@ impl QueueState {
         let Attempt { user, account, outcome, origin, at } = &attempt;
         // Failed logins are deduplicated regardless of the operation.
         let operation = if account.0.is_empty() { "" } else { origin.operation.as_str() };
-        let key = format!("{user}\0{}\0{operation}\0{outcome}", origin.address);
+        let key = format!("{user}\0{}\0{operation}\0{outcome}\0{subject}", origin.address);
         if self.seen.contains(&key) {
             return;
         }
         if self.seen.len() < REJECTIONS_PER_HOUR_MAX {
             self.seen.insert(key);
-            self.push(attempt, "");
+            self.push(attempt, subject);
         } else if !std::mem::replace(&mut self.has_overflowed, true) {
             let notice = Attempt {
                 at: *at,
@@ -215,7 +254,18 @@ pub fn record_rejected_request(
 ) {
     let (user, account) = caller.unwrap_or_else(|| (String::new(), AccountName(String::new())));
     let attempt = Attempt { at: cx.now(), user, account, origin, outcome: code.to_owned() };
-    cx.access.audit_queue.0.lock().push_rejection(attempt);
+    cx.access.audit_queue.0.lock().push_rejection(attempt, "");
+}
+
+/// Queues a record of the reason why the current request's token was not exchanged.
+pub(super) fn record_refused_token(cx: &Context, code: &str, reason: &str) {
+    let Ok(origin) = ORIGIN.try_with(Origin::clone) else { return };
+    let account = AccountName(String::new());
+    let attempt =
+        Attempt { at: cx.now(), user: String::new(), account, origin, outcome: code.to_owned() };
+
+    let reason = kedge_artifact::text::truncate_bytes(reason, AUDIT_TEXT_BYTES_MAX);
+    cx.access.audit_queue.0.lock().push_rejection(attempt, &reason);
 }
 
 /// Queues a record of a failed login with this user name, under the limits for rejections.
@@ -293,16 +343,16 @@ mod tests {
             outcome: "x".to_owned(),
         };
         for operation in ["list_images", "get_user"] {
-            queue.push_rejection(attempt(1, "", 1, operation));
-            queue.push_rejection(attempt(1, "ann", 1, operation));
+            queue.push_rejection(attempt(1, "", 1, operation), "");
+            queue.push_rejection(attempt(1, "ann", 1, operation), "");
         }
         assert_eq!(queue.pending.len(), 3, "anonymous once, and ann once per operation");
         for address in 0..2 * REJECTIONS_PER_HOUR_MAX {
-            queue.push_rejection(attempt(2, "", address, "get_user"));
+            queue.push_rejection(attempt(2, "", address, "get_user"), "");
         }
         assert_eq!(queue.pending.len(), REJECTIONS_PER_HOUR_MAX + 1);
         assert_eq!(queue.pending.back().unwrap().0.origin.operation, "drop_refusals");
-        queue.push_rejection(attempt(90, "", 1, "get_user"));
+        queue.push_rejection(attempt(90, "", 1, "get_user"), "");
         assert_eq!(queue.pending.len(), REJECTIONS_PER_HOUR_MAX + 2);
     }
 }

@@ -11,7 +11,7 @@ use crate::limits::NAME_BYTES_MAX;
 use kedge_model::account::AccountState;
 use kedge_model::permission::Permission;
 use kedge_model::tokens::AccountName;
-use kedge_state::{account, limited_user, provider, role, team_role, user};
+use kedge_state::{account, administrator, provider, role, team_role, user};
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -92,7 +92,7 @@ pub(crate) fn login(cx: &Context, name: &str) -> Result<Option<Arc<Login>>, AppE
     let account = cx.handle().read(|view| account::get(view, &user.account))?;
     let is_enabled = account.is_some_and(|account| account.state == AccountState::Enabled);
     let external = cx.handle().read(|view| provider::of_user(view, name))?;
-    let is_administrator = cx.handle().read(|view| limited_user::is_administrator(view, &user))?;
+    let is_administrator = cx.handle().read(|view| administrator::is_administrator(view, &user))?;
     let login = Arc::new(Login { user, is_enabled, is_administrator, external });
     callers.insert_login(changes, &login);
     Ok(Some(login))
@@ -110,12 +110,12 @@ pub fn switch_account(
     account: &str,
 ) -> Result<Identity, AppError> {
     let account = AccountName(account.to_owned());
-    if account == identity.home {
-        return Ok(Identity { account, ..identity });
-    }
-    if identity.is_account_only() {
+    if identity.only_account.as_ref().is_some_and(|only| *only != account) {
         let truncated: String = account.0.chars().take(NAME_BYTES_MAX).collect();
         return Err(out_of_scope(identity.scope, &truncated, Permission::GetAccount));
+    }
+    if account == identity.home {
+        return Ok(Identity { account, ..identity });
     }
     if identity.is_administrator {
         let exists = cx.handle().read(|view| account::get(view, &account))?;

@@ -54,7 +54,7 @@ pub async fn bootstrap(
             (password, None)
         }
         None => {
-            let generated = random_password()?;
+            let generated = first_password(vault);
             (generated.clone(), Some(generated))
         }
     };
@@ -91,11 +91,22 @@ async fn hash(password: String) -> Result<String, AppError> {
     blocking(move || hash_password(&password)).await?
 }
 
-/// Generates 24 characters (120 random bits) from an alphabet of 32 without look-alikes.
+/// Returns the password of `admin` in a cluster that was created without one. It is derived from the
+/// node's key, so that neither a log nor a file has to contain it.
+#[must_use]
+pub fn first_password(vault: &Vault) -> String {
+    password_from(vault.derive("first password").expose())
+}
+
 fn random_password() -> Result<String, AppError> {
-    const ALPHABET: &[u8; 32] = b"abcdefghjkmnpqrstuvwxyz23456789_";
-    let mut bytes = [0_u8; 24];
+    let mut bytes = [0_u8; 32];
     getrandom::fill(&mut bytes)
         .map_err(|error| AppError::internal(format!("failed to generate random bytes: {error}")))?;
-    Ok(bytes.iter().map(|byte| char::from(ALPHABET[usize::from(byte % 32)])).collect())
+    Ok(password_from(&bytes))
+}
+
+/// Returns 24 characters (120 random bits) from an alphabet of 32 without look-alikes.
+fn password_from(random: &[u8]) -> String {
+    const ALPHABET: &[u8; 32] = b"abcdefghjkmnpqrstuvwxyz23456789_";
+    random.iter().take(24).map(|byte| char::from(ALPHABET[usize::from(byte % 32)])).collect()
 }

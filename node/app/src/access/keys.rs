@@ -47,6 +47,8 @@ struct NewKey {
     scope: Option<Role>,
     /// Whether the key is valid only in its user's own account. Requires `scope`.
     is_account_only: bool,
+    /// The only account in which the key is valid.
+    valid_in: Option<AccountName>,
 }
 
 fn status_at(key: &ApiKey, now: Timestamp) -> ApiKeyStatus {
@@ -87,8 +89,24 @@ pub(super) fn authenticate_key_hash(cx: &Context, hash: &[u8; 32]) -> Result<Ide
         return Err(AppError::Unauthenticated);
     }
     let identity = found.login.identity()?;
-    cx.access.key_usage.record(&found.key, now);
-    Ok(Identity { scope: found.scope, key_hash: Some(*hash), ..identity })
+    cx.access.key_usage.record(*hash, &found.key.user, &found.key.name, now);
+
+    let only_account = found.only_account.clone();
+    let account = only_account.clone().unwrap_or(identity.account);
+    Ok(Identity { account, scope: found.scope, only_account, key_hash: Some(*hash), ..identity })
+}
+
+/// Records that a user was authenticated without a key.
+pub(super) fn record_login(cx: &Context, user: &str) {
+    cx.access.key_usage.record(hash(user), user, "", cx.now());
+}
+
+/// Returns the part of its user's permissions that a key has.
+pub(super) fn scope_of(key: &ApiKey, only_account: Option<&AccountName>) -> Scope {
+    match only_account {
+        Some(_) => Scope::AccountRole(key.scope.unwrap_or(Role::FullControl)),
+        None => key.scope.map_or(Scope::Key, Scope::Role),
+    }
 }
 
 fn key_login(cx: &Context, hash: &[u8; 32]) -> Result<Option<Arc<KeyLogin>>, AppError> {
@@ -96,22 +114,18 @@ fn key_login(cx: &Context, hash: &[u8; 32]) -> Result<Option<Arc<KeyLogin>>, App
     if let Some(cached) = callers.key_login(changes, hash) {
         return Ok(Some(cached));
     }
-    let Some((key, is_account_only)) = cx.handle().read(|view| {
-        let Some(key) = state::by_hash(view, hash)? else { return Ok(None) };
-        state::is_account_only(view, &key).map(|is_account_only| Some((key, is_account_only)))
-    })?
-    else {
-        return Ok(None);
-    };
-    let limit = if is_account_only { Scope::AccountRole } else { Scope::Role };
-    let scope = key.scope.map_or(Scope::Key, limit);
+    let Some(key) = cx.handle().read(|view| state::by_hash(view, hash))? else { return Ok(None) };
     let Some(login) = authentication::login(cx, &key.user)? else { return Ok(None) };
-    let found = Arc::new(KeyLogin { key, scope, login });
+
+    let only_account =
+        cx.handle().read(|view| state::only_account(view, &key, &login.user.account))?;
+    let scope = scope_of(&key, only_account.as_ref());
+    let found = Arc::new(KeyLogin { key, scope, only_account, login });
     callers.insert_key_login(changes, &found);
     Ok(Some(found))
 }
 
-fn key_status(cx: &Context, key: &ApiKey) -> ApiKeyStatus {
+pub(super) fn key_status(cx: &Context, key: &ApiKey) -> ApiKeyStatus {
     status_at(key, cx.now())
 }
 
@@ -163,13 +177,30 @@ async fn create_key(
     let user = authorize_owner(cx, caller, owner, Permission::CreateApiKey)?;
     let value = generate_secret(KEY_PREFIX)?;
     let hash = hash(&value);
-    let NewKey { name, description, expires_at, scope, is_account_only } = new;
-    let change = match (is_account_only, scope) {
-        (false, _) => key::Change::Create { user, name, description, hash, scope, expires_at },
-        (true, Some(scope)) => {
+    let NewKey { name, description, expires_at, scope, is_account_only, valid_in } = new;
+    let change = match (valid_in, is_account_only, scope) {
+        (Some(_), true, _) => {
+            return Err(AppError::invalid("set either account_only or valid_in"));
+        }
+        (Some(account), false, _) => {
+            authentication::switch_account(cx, caller.clone(), &account.0)?;
+            key::Change::CreateInAccount {
+                user,
+                name,
+                description,
+                hash,
+                scope,
+                expires_at,
+                account,
+            }
+        }
+        (None, false, _) => {
+            key::Change::Create { user, name, description, hash, scope, expires_at }
+        }
+        (None, true, Some(scope)) => {
             key::Change::CreateAccountOnly { user, name, description, hash, scope, expires_at }
         }
-        (true, None) => {
+        (None, true, None) => {
             return Err(AppError::invalid("account_only requires scope; set scope to a role"));
         }
     };
@@ -197,42 +228,52 @@ async fn change_key(
 /// Writes the last-use times that are due to the replicated state.
 pub(super) async fn flush_usage(cx: &Context) {
     let used = cx.access.key_usage.take_due();
-    if used.is_empty() {
-        return;
+    let (logins, keys): (Vec<_>, Vec<_>) = used.into_iter().partition(|(_, key, _)| key.is_empty());
+
+    let mut changes = Vec::new();
+    if !keys.is_empty() {
+        changes.push(key::Change::Used(keys));
     }
-    let rows = used.iter().map(|(user, name, at)| (user.clone(), name.clone(), *at)).collect();
-    let command = key::Change::Used(rows).into();
+    // Older nodes could not decode this command.
+    let level = cx.handle().read(kedge_state::version::level).unwrap_or_default();
+    if !logins.is_empty() && level >= key::IN_ACCOUNT_LEVEL {
+        let logins = logins.into_iter().map(|(user, _, at)| (user, at));
+        changes.push(key::Change::LoggedIn(logins.collect()));
+    }
+
     // Nothing depends on these times, so a failure is not retried. A later use is reported again.
-    if let Err(error) = cx.handle().propose(Caller::Node(cx.system().node()), command).await {
-        tracing::debug!(%error, "failed to store API key usage times");
+    for change in changes {
+        let node = Caller::Node(cx.system().node());
+        if let Err(error) = cx.handle().propose(node, change.into()).await {
+            tracing::debug!(%error, "failed to store usage times");
+        }
     }
 }
 
 #[derive(Debug)]
 struct LastUse {
     user: String,
+    /// The key's name, or empty for a login without a key.
     name: String,
     at: Timestamp,
     reported_at: Option<Timestamp>,
 }
 
-/// The keys that this node authenticated recently, by hash.
+/// The keys and users that this node authenticated recently, by the hash of the value or name.
 #[derive(Debug, Default)]
 pub(super) struct KeyUsage(Mutex<HashMap<[u8; 32], LastUse>>);
 
 impl KeyUsage {
-    fn record(&self, key: &ApiKey, now: Timestamp) {
+    fn record(&self, hash: [u8; 32], user: &str, name: &str, at: Timestamp) {
         let mut entries = self.0.lock();
-        if let Some(used) = entries.get_mut(&key.hash) {
-            used.at = now;
-            if used.name != key.name {
-                used.name.clone_from(&key.name);
-            }
+        if let Some(used) = entries.get_mut(&hash) {
+            used.at = at;
+            name.clone_into(&mut used.name);
             return;
         }
-        let used =
-            LastUse { user: key.user.clone(), name: key.name.clone(), at: now, reported_at: None };
-        entries.insert(key.hash, used);
+
+        let used = LastUse { user: user.to_owned(), name: name.to_owned(), at, reported_at: None };
+        entries.insert(hash, used);
     }
 
     /// Returns the uses to write, and marks them as reported. Each key is reported at most once in
@@ -294,17 +335,18 @@ mod tests {
     fn usage_reports_are_rate_limited() {
         let usage = KeyUsage::default();
         let minute = |count: i64| Timestamp(count * 60_000);
-        usage.record(&key("a"), minute(0));
+        let record = |key: &ApiKey, at| usage.record(key.hash, &key.user, &key.name, at);
+        record(&key("a"), minute(0));
         assert_eq!(usage.take_due(), [("ann".into(), "a".into(), minute(0))]);
         let renamed = ApiKey { name: "b".into(), ..key("a") };
-        usage.record(&renamed, minute(1));
+        record(&renamed, minute(1));
         assert_eq!(usage.0.lock().values().next().unwrap().name, "b");
-        usage.record(&key("a"), minute(9));
+        record(&key("a"), minute(9));
         assert_eq!(usage.take_due(), []);
-        usage.record(&key("a"), minute(11));
-        usage.record(&key("b"), minute(11));
+        record(&key("a"), minute(11));
+        record(&key("b"), minute(11));
         assert_eq!(usage.take_due().len(), 2);
-        usage.record(&key("b"), minute(60));
+        record(&key("b"), minute(60));
         assert_eq!(usage.take_due().len(), 1);
         assert_eq!(usage.0.lock().len(), 1, "idle keys are evicted");
     }

@@ -7,11 +7,11 @@
 //! The endpoints return errors in the format of RFC 6749, section 5.2.
 
 use crate::Context;
-use crate::access::authentication;
 use crate::access::credentials::{LoginAttempt, parse_authorization, refused_login};
 use crate::access::keys;
 use crate::access::keys::{KEY_PREFIX, hash};
 use crate::access::sessions;
+use crate::access::{audit, authentication};
 use crate::callers::Login;
 use crate::error::AppError;
 use crate::handler::{Handlers, JSON, Request, Response};
@@ -27,10 +27,11 @@ use kedge_api::anchore::tokens::{
     TokenResponseV1,
 };
 use kedge_api::anchore::users::Secret;
+use kedge_api::kedge::sessions::CLI_TOKEN_PREFIX;
 use kedge_artifact::time::Timestamp;
 use kedge_model::revocation as model;
 use kedge_model::tokens::{AccountName, Caller};
-use kedge_state::{account, revocation};
+use kedge_state::{account, revocation, trust};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use std::borrow::Cow;
@@ -53,6 +54,14 @@ pub enum Credentials {
     Session(String),
 }
 
+impl Credentials {
+    /// Returns the token of a session of `kedgectl login`.
+    pub(super) fn cli_token(&self) -> Option<&str> {
+        let (Self::Basic(_, value) | Self::Bearer(value)) = self else { return None };
+        value.starts_with(CLI_TOKEN_PREFIX).then_some(value)
+    }
+}
+
 impl std::fmt::Debug for Credentials {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
@@ -70,11 +79,13 @@ struct Tokens {
 
 /// The credential that a token was issued for.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-enum Origin {
+pub(super) enum Origin {
     /// A user name and the tag of that user's password.
     Password(String, [u8; 16]),
     /// The API key with this hash.
     Key([u8; 32]),
+    /// The name of a trust rule, and the time at which the rule was stored.
+    TrustRule(String, Timestamp),
 }
 
 /// The encrypted content of a token.
@@ -258,6 +269,22 @@ pub async fn log_in(
     credentials: &Credentials,
     source: Option<IpAddr>,
 ) -> Result<Identity, AppError> {
+    let identity = authenticate(cx, credentials, source).await?;
+    if identity.key_hash.is_none() {
+        keys::record_login(cx, &identity.user);
+    }
+    Ok(identity)
+}
+
+async fn authenticate(
+    cx: &Context,
+    credentials: &Credentials,
+    source: Option<IpAddr>,
+) -> Result<Identity, AppError> {
+    if let Some(token) = credentials.cli_token() {
+        return sessions::authenticate_session(cx, token);
+    }
+
     match credentials {
         Credentials::Basic(user, key) if user == KEY_USER => keys::authenticate_key(cx, key),
         Credentials::Basic(user, password) => {
@@ -305,13 +332,18 @@ async fn issue_tokens(
     credentials: &Credentials,
     source: Option<IpAddr>,
 ) -> Result<Tokens, AppError> {
+    // Such tokens would outlast the end of the session.
+    if credentials.cli_token().is_some() {
+        return Err(AppError::Unauthenticated);
+    }
+
     let identity = log_in(cx, credentials, source).await?;
     let origin = match credentials {
         Credentials::Basic(user, key) if user == KEY_USER => Origin::Key(hash(key)),
         Credentials::Basic(..) => {
             let login =
                 authentication::login(cx, &identity.user)?.ok_or(AppError::Unauthenticated)?;
-            Origin::Password(identity.user, login.password_tag())
+            Origin::Password(identity.user.clone(), login.password_tag())
         }
         Credentials::Bearer(value) if value.starts_with(KEY_PREFIX) => Origin::Key(hash(value)),
         // A token that could be exchanged for new tokens would never expire.
@@ -319,6 +351,8 @@ async fn issue_tokens(
             return Err(AppError::Unauthenticated);
         }
     };
+    audit::record_action(cx, &identity, "").await;
+
     let refresh = seal_token(cx, &origin, REFRESH_TOKEN_TTL, true)?;
     with_access_token(cx, &origin, refresh)
 }
@@ -343,7 +377,7 @@ fn with_access_token(cx: &Context, origin: &Origin, refresh: String) -> Result<T
     Ok(Tokens { access, refresh })
 }
 
-fn authenticate_origin(cx: &Context, origin: &Origin) -> Result<Identity, AppError> {
+pub(super) fn authenticate_origin(cx: &Context, origin: &Origin) -> Result<Identity, AppError> {
     match origin {
         Origin::Key(hash) => keys::authenticate_key_hash(cx, hash),
         Origin::Password(user, tag) => {
@@ -352,6 +386,13 @@ fn authenticate_origin(cx: &Context, origin: &Origin) -> Result<Identity, AppErr
                 return Err(AppError::Unauthenticated);
             }
             // A leaked token must not be able to lock the user out.
+            Ok(Identity { scope: Scope::Key, ..login.identity()? })
+        }
+        Origin::TrustRule(name, last_updated) => {
+            let rule = cx.handle().read(|view| trust::get(view, name))?;
+            let login = authentication::login(cx, name)?
+                .filter(|_| rule.is_some_and(|rule| rule.last_updated == *last_updated))
+                .ok_or(AppError::Unauthenticated)?;
             Ok(Identity { scope: Scope::Key, ..login.identity()? })
         }
     }
@@ -364,7 +405,7 @@ pub(super) fn admin_data_key(cx: &Context) -> Result<Vec<u8>, AppError> {
     Ok(account.data_key)
 }
 
-fn seal_token(
+pub(super) fn seal_token(
     cx: &Context,
     origin: &Origin,
     lifetime: Duration,

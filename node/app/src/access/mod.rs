@@ -25,6 +25,7 @@ mod sign_on;
 pub mod team_limits;
 mod team_roles;
 mod throttle;
+mod trust;
 mod users;
 
 use crate::Context;
@@ -86,6 +87,7 @@ pub(crate) fn handlers() -> Vec<Handler> {
         saml::handlers().into_vec(),
         sessions::handlers().into_vec(),
         team_roles::handlers().into_vec(),
+        trust::handlers().into_vec(),
         users::anchore::handlers().into_vec(),
         users::kedge::handlers().into_vec(),
     ];

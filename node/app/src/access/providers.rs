@@ -3,7 +3,6 @@
 //! This module validates and stores the settings, for the handlers in `kedge` and for the Anchore
 //! API's handlers in `access::saml`. Logins through a provider are in `access::sign_on`.
 
-pub(crate) mod administrators;
 pub(super) mod kedge;
 
 use crate::Context;

@@ -46,7 +46,8 @@ pub(super) struct NewMember {
 
 /// Returns the scope of an API key with this name. A custom role cannot be one.
 pub(super) fn key_scope(name: &str) -> Result<Role, AppError> {
-    let mut scopes = Role::ALL.into_iter().chain([Role::ReadAll]);
+    let limiting = Role::ALL.into_iter().filter(|role| *role != Role::Administrator);
+    let mut scopes = limiting.chain([Role::ReadAll]);
     let known = scopes.clone().map(Role::as_str);
 
     scopes.find(|role| role.as_str() == name).ok_or_else(|| {

@@ -1,9 +1,10 @@
-//! Browser sessions. The cookie is an opaque secret, and the replicated state stores its hash.
+//! Sessions. A browser's cookie and the token of `kedgectl login` are opaque secrets,
+//! and the replicated state stores their hashes.
 
 use crate::Context;
 use crate::access::credentials::LoginAttempt;
 use crate::access::keys::{generate_secret, hash};
-use crate::access::{authentication, cookie, users};
+use crate::access::{authentication, cookie, credentials, keys, users};
 use crate::error::AppError;
 use crate::handler::{Client, Handlers, Request, Response};
 use crate::identity::{Identity, Need};
@@ -11,8 +12,9 @@ use crate::limits::SESSION_USAGE_REPORT_INTERVAL;
 use http::header::{SET_COOKIE, USER_AGENT};
 use kedge_api::anchore::users::Secret;
 use kedge_api::kedge::sessions::{
-    BeginSession, EndOneSession, EndSession, GetSession, ListSessions, Operations, Session,
-    SessionList, SessionReport, SessionRequest, SessionsQuery,
+    BeginCliSession, BeginSession, CLI_TOKEN_PREFIX, CliSession, EndOneSession, EndSession,
+    GetSession, ListSessions, Operations, Session, SessionList, SessionReport, SessionRequest,
+    SessionsQuery,
 };
 use kedge_artifact::time::Timestamp;
 use kedge_model::limits::SESSIONS_USED_MAX;
@@ -36,6 +38,7 @@ pub(super) struct SessionUsage(Mutex<HashMap<[u8; 32], Timestamp>>);
 pub(crate) fn handlers() -> Handlers<Operations> {
     Handlers::new()
         .add_http(begin_session)
+        .add_http(begin_cli_session)
         .add_http(get_session)
         .add_http(end_session)
         .add_http(list_sessions)
@@ -44,18 +47,52 @@ pub(crate) fn handlers() -> Handlers<Operations> {
 
 async fn begin_session(
     cx: &Context,
-    request: Request,
+    mut request: Request,
     BeginSession { body }: BeginSession,
 ) -> Result<Response, AppError> {
+    let identity = authenticate(cx, &mut request, body).await?;
+    start_session(cx, request, identity).await
+}
+
+async fn begin_cli_session(
+    cx: &Context,
+    mut request: Request,
+    BeginCliSession { body }: BeginCliSession,
+) -> Result<CliSession, AppError> {
+    let identity = authenticate(cx, &mut request, body).await?;
+    let token = generate_secret(CLI_TOKEN_PREFIX)?;
+
+    // An administrator must be able to log in and finalize an upgrade.
+    let is_lasting = cx.handle().read(kedge_state::version::level)? >= row::CLI_LEVEL;
+    let session = store_session(cx, &mut request, &identity, &token, is_lasting).await?;
+
+    Ok(CliSession {
+        username: identity.user,
+        account: identity.home.0,
+        token: Secret::new(token),
+        expires_at: session.expires_at,
+    })
+}
+
+async fn authenticate(
+    cx: &Context,
+    request: &mut Request,
+    body: SessionRequest,
+) -> Result<Identity, AppError> {
     let SessionRequest { username, password } = body;
 
     // The route needs no login, so the server has not confirmed that this node has the newest password.
     cx.confirm().await?;
 
     (request.record_login)(LoginAttempt::RefusedUser(username.clone()));
-    let source = request.client.address;
-    let identity = authentication::authenticate(cx, &username, password.expose(), source).await?;
-    start_session(cx, request, identity).await
+    authentication::authenticate(cx, &username, password.expose(), request.client.address).await
+}
+
+/// Returns the cookie or token of the request's session.
+fn secret(request: &Request) -> Option<String> {
+    let credentials = credentials::parse_authorization(&request.headers);
+    let token = credentials.and_then(|it| it.cli_token().map(str::to_owned));
+    token.or_else(|| cookie::read(&request.headers, request.client))
 }
 
 async fn get_session(
@@ -64,7 +101,7 @@ async fn get_session(
     _: GetSession,
 ) -> Result<Session, AppError> {
     let caller = request.take_caller()?;
-    let value = cookie::read(&request.headers, request.client).ok_or_else(no_session_cookie)?;
+    let value = secret(&request).ok_or_else(no_session_cookie)?;
     let session = session(cx, &value)?.filter(|session| session.user == caller.user);
     Ok(to_api(&session.ok_or_else(no_session_cookie)?, caller.home.0, &value))
 }
@@ -75,7 +112,7 @@ async fn end_session(
     _: EndSession,
 ) -> Result<Response, AppError> {
     let caller = &request.take_caller()?;
-    let value = cookie::read(&request.headers, request.client).ok_or_else(no_session_cookie)?;
+    let value = secret(&request).ok_or_else(no_session_cookie)?;
     cx.propose(caller.caller(), row::Change::End { hash: hash(&value) }.into()).await?;
     Ok(with_cookie(Response::empty(204), "", request.client))
 }
@@ -87,9 +124,7 @@ async fn list_sessions(
 ) -> Result<SessionList, AppError> {
     let SessionsQuery { username } = query;
     let caller = &request.take_caller()?;
-    let current = cookie::read(&request.headers, request.client)
-        .map(|value| session(cx, &value))
-        .transpose()?;
+    let current = secret(&request).map(|value| session(cx, &value)).transpose()?;
     let current = current.flatten().map(|session| session.hash);
     let report = |session: row::Session| SessionReport {
         id: session_id(&session),
@@ -123,26 +158,44 @@ async fn end_one_session(
 }
 
 /// Creates a session for an authenticated user, and returns the response that sets its cookie.
-/// Clears the failed login attempt that the handler recorded in advance.
 pub(super) async fn start_session(
     cx: &Context,
-    request: Request,
+    mut request: Request,
     identity: Identity,
 ) -> Result<Response, AppError> {
-    let login = authentication::login(cx, &identity.user)?.ok_or(AppError::Unauthenticated)?;
     let cookie = generate_secret("")?;
-    let change = row::Change::Begin {
-        hash: hash(&cookie),
-        password: login.password_tag(),
-        address: request.client.address.map(|address| address.to_string()).unwrap_or_default(),
-        agent: request.header(USER_AGENT).unwrap_or_default().to_owned(),
+    let session = store_session(cx, &mut request, &identity, &cookie, false).await?;
+
+    let response = Response::json(&to_api(&session, identity.home.0, &cookie))?;
+    Ok(with_cookie(response, &cookie, request.client))
+}
+
+/// Also clears the failed login attempt that the handler recorded in advance.
+async fn store_session(
+    cx: &Context,
+    request: &mut Request,
+    identity: &Identity,
+    secret: &str,
+    is_lasting: bool,
+) -> Result<row::Session, AppError> {
+    let login = authentication::login(cx, &identity.user)?.ok_or(AppError::Unauthenticated)?;
+    let hash = hash(secret);
+    let password = login.password_tag();
+    let address = request.client.address.map(|address| address.to_string()).unwrap_or_default();
+    let agent = request.header(USER_AGENT).unwrap_or_default().to_owned();
+
+    let change = if is_lasting {
+        row::Change::BeginCli { hash, password, address, agent }
+    } else {
+        row::Change::Begin { hash, password, address, agent }
     };
     let row::Answer::Session(session) = cx.change(identity.caller(), change).await? else {
         return Err(AppError::unexpected("a session"));
     };
+
     (request.record_login)(LoginAttempt::None);
-    let response = Response::json(&to_api(&session, identity.home.0, &cookie))?;
-    Ok(with_cookie(response, &cookie, request.client))
+    keys::record_login(cx, &identity.user);
+    Ok(session)
 }
 
 /// Authenticates a session cookie. A password change invalidates the user's sessions.

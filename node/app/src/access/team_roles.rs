@@ -53,8 +53,8 @@ async fn grant_team_role(
         && login(cx, name)?.is_some_and(|login| login.is_administrator)
     {
         return Err(AppError::invalid(format!(
-            "{name} is an administrator, so a team role cannot limit this user; create a user \
-             without the role full-control, and grant the role to that user"
+            "{name} is an administrator, so a team role cannot limit this user; first revoke the \
+             role administrator"
         )));
     }
     find_role(cx, &role)?;
@@ -78,7 +78,11 @@ async fn revoke_team_role(
 }
 
 /// Fails with 404 unless the team has settings, a rule or an asset.
-async fn check_team(cx: &Context, account: &AccountName, name: &str) -> Result<(), AppError> {
+pub(super) async fn check_team(
+    cx: &Context,
+    account: &AccountName,
+    name: &str,
+) -> Result<(), AppError> {
     let missing = || {
         let text = "team not found; run 'kedgectl team list'";
         Err(Rejection::new(RejectionCode::TeamNotFound, text).into())

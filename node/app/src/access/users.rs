@@ -43,7 +43,7 @@ async fn change_user(
     Ok(*user)
 }
 
-fn has_password(user: &model::User) -> bool {
+pub(super) fn has_password(user: &model::User) -> bool {
     user.password_hash != NO_PASSWORD
 }
 
@@ -71,7 +71,9 @@ fn team_role_to_api(TeamRole { account, team, role, .. }: TeamRole) -> UserTeamR
     UserTeamRole { role, team, account: account.0 }
 }
 
-fn to_api(Profile { user: row, held, team_roles, provider, is_administrator }: Profile) -> User {
+fn to_api(profile: Profile) -> User {
+    let Profile { user: row, held, team_roles, provider, is_administrator, has_trust_rule } =
+        profile;
     let kedge_limited = row.account.is_admin() && !is_administrator;
     let with_password = has_password(&row);
     User {
@@ -85,6 +87,7 @@ fn to_api(Profile { user: row, held, team_roles, provider, is_administrator }: P
         password_last_updated: with_password.then_some(row.password_updated_at),
         unified_roles: held.into_iter().map(role_to_api).collect(),
         kedge_limited,
+        kedge_trust_rule: has_trust_rule,
         kedge_team_roles: team_roles.into_iter().map(team_role_to_api).collect(),
     }
 }

@@ -88,7 +88,12 @@ pub(crate) async fn get_image(
 ) -> Result<ImageView, AppError> {
     let image = existing_image(cx, caller, digest, Permission::GetImage).await?;
     let dockerfile = match image.dockerfile {
-        Some(blob) => Some(STANDARD.encode(cx.system().get_blob(blob).await?)),
+        Some(blob) => {
+            let bytes = cx.system().get_blob(blob).await?;
+            let redact =
+                move || kedge_layers::extras::secrets::redact(&String::from_utf8_lossy(&bytes));
+            Some(STANDARD.encode(crate::blocking(redact).await?))
+        }
         None => None,
     };
     Ok(ImageView { dockerfile, ..ImageView::whole(image) })

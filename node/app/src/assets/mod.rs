@@ -11,7 +11,7 @@ pub(crate) mod list;
 mod packages;
 pub(crate) mod passing;
 mod pushes;
-mod registries;
+pub(crate) mod registries;
 mod relationships;
 mod repositories;
 mod retention;

@@ -238,6 +238,40 @@ fn check_identity(cx: &Context, entry: &PutRegistry, password: &str) -> Result<(
     checked.map_err(|fault| validation_error(entry.kind, &fault))
 }
 
+/// Keeps tenants from reaching the services that listen only on a node's own addresses.
+pub(crate) fn check_host(cx: &Context, caller: &Identity, host: &str) -> Result<(), AppError> {
+    if caller.is_administrator
+        || caller.account.is_admin()
+        || !cx.system().registries().is_local_host(host)
+    {
+        return Ok(());
+    }
+
+    let text = format!(
+        "{} is a loopback or link-local address of the node; ask an administrator to add the registry, \
+         or to list the address in work.allowed_networks",
+        truncate_chars(host, 60)
+    );
+    Err(Rejection::new(RejectionCode::Forbidden, text).into())
+}
+
+/// Applies [`check_host`] to every host that an entry names.
+fn check_hosts(
+    cx: &Context,
+    caller: &Identity,
+    registry: &str,
+    reach: &Reach,
+) -> Result<(), AppError> {
+    let proxy = reach.proxy.rsplit("://").next();
+    let others = reach.token_hosts.iter().chain(&reach.mirrors).map(String::as_str);
+
+    let mut places = [registry].into_iter().chain(others).chain(proxy);
+    places.try_for_each(|place| {
+        let host = place.split('/').next().unwrap_or(place);
+        check_host(cx, caller, host.strip_suffix(":*").unwrap_or(host))
+    })
+}
+
 /// Requires a system permission for settings that could expose the node's own identity. The
 /// identity belongs to the operator, and permission to use it does not include disclosing it.
 fn check_identity_access(

@@ -12,7 +12,6 @@ mod policies;
 
 use crate::Context;
 use crate::access::keys::reach;
-use crate::access::providers::administrators;
 use crate::error::AppError;
 use crate::identity::Identity;
 use crate::system::feeds::availability::is_unclaimed;
@@ -439,7 +438,6 @@ pub(crate) async fn diagnose(cx: &Context, caller: &Identity) -> Result<Vec<Find
     let mut findings = run(&facts);
     findings.push(reach::check_integration_keys(cx)?);
     findings.extend(reach::check_policy_access(cx)?);
-    findings.extend(administrators::check(cx)?);
     findings.extend(crate::findings::waivers::approval::check_vex_exemption(cx)?);
     findings.extend(super::workers::check(cx)?);
     findings.extend(documents::check(cx).await);

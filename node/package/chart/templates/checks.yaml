@@ -2,6 +2,14 @@
 {{- if and .Values.serviceAccountAnnotations (or (not .Values.serviceAccount) .Values.serviceAccountExists) }}
 {{- fail "serviceAccountAnnotations needs a service account that the chart creates; set serviceAccount, and do not set serviceAccountExists" }}
 {{- end }}
+{{- if not .Values.allowHttp }}
+{{- if and (has .Values.serviceType (list "NodePort" "LoadBalancer")) (not .Values.tlsSecret) }}
+{{- fail "serviceType would publish the login over plain HTTP; set tlsSecret, or allowHttp=true if a proxy adds TLS" }}
+{{- end }}
+{{- if and .Values.ingressHost (not .Values.ingressTlsSecret) }}
+{{- fail "ingressHost would publish the login over plain HTTP; set ingressTlsSecret, or allowHttp=true if a proxy adds TLS" }}
+{{- end }}
+{{- end }}
 {{- $config := .Values.config | default dict }}
 {{- if $config.tls }}
 {{- fail "config.tls is set by the chart; use tlsSecret" }}

@@ -18,6 +18,8 @@ pub(crate) async fn show(visit: Visit) -> Content {
         username: visit.query_text("username"),
         outcome: visit.query_as("outcome", parse::variant)?,
         text: visit.query_text("text"),
+        since: visit.query_text("since"),
+        until: visit.query_text("until"),
     };
     let mut page = visit.client.call(ListAuditRecords { query }).await?;
     page.records.reverse();

@@ -90,6 +90,7 @@ macro_rules! entities {
             History = history;
             Exposure = exposure;
             Policy = policy;
+            Trust = trust;
         }
     };
 }

@@ -343,6 +343,21 @@ messages! {
     report_running() = "the report is already running";
     report_run_not_active() = "the report run does not exist or has ended";
 
+    administrator_outside_admin() =
+        "the role administrator can be granted only in the account admin, to users of that account, \
+         and not in a team; grant full-control instead";
+    administrator_cannot_expire() =
+        "the role administrator cannot expire, because an administrator can make any access \
+         permanent; grant it without an expiry, and revoke it later";
+    last_administrator(name) =
+        "{name} is the last administrator; first grant the role administrator directly to another user";
+    audit_selector_outside_admin() =
+        "only endpoints of the account admin can receive the audit log; add the endpoint there";
+    trust_rule_not_found(name) = "trust rule {name} not found";
+    trust_rule_name_taken(name) =
+        "the name {name} belongs to a user or to another account's rule; choose another name";
+    trust_rule_invalid(cause) = "invalid trust rule: {cause}";
+    too_many_trust_rules(limit) = "the limit of {limit} trust rules has been reached; delete unused rules";
     too_many_role_members(limit) = "the account has reached its limit of {limit} role members";
     role_exceeds_caller(role, permission, account) =
         "Not authorized. You need all permissions of the role {role} for as long as the grant \

@@ -237,7 +237,43 @@ pub struct Selector {
     pub condition: Condition,
 }
 
+/// Errors, changed results, alerts, upcoming expirations, requests for approval and reviews.
+const DEFAULT_EVENTS: [(&str, Option<EventLevel>); 8] = [
+    ("*", Some(EventLevel::Error)),
+    (crate::source::VERDICT_EVENT, None),
+    (super::IMAGE_VERDICT_EVENT, None),
+    ("user.checks.tag.vulnerabilities.update", None),
+    ("user.alert.*", None),
+    ("user.*.expiring", None),
+    ("user.*.requested", None),
+    (crate::waiver::REVIEW_EVENT, None),
+];
+
+/// The endpoints of the oldest releases have only this many of the default events.
+const DEFAULT_EVENTS_MIN: usize = 5;
+
 impl Selector {
+    /// Returns the selectors of an endpoint for which nobody chose events, without IDs.
+    pub fn defaults() -> impl Iterator<Item = Self> {
+        DEFAULT_EVENTS.into_iter().map(|(event, level)| Self {
+            id: String::new(),
+            is_global: false,
+            level,
+            resource_kind: "*".to_owned(),
+            event: event.to_owned(),
+            condition: Condition::default(),
+        })
+    }
+
+    /// Returns true if nobody chose these selectors.
+    #[must_use]
+    pub fn are_defaults(selectors: &[Self]) -> bool {
+        let is_default = |it: &Self| {
+            Self::defaults().any(|default| *it == Self { id: it.id.clone(), ..default })
+        };
+        selectors.len() >= DEFAULT_EVENTS_MIN && selectors.iter().all(is_default)
+    }
+
     /// Returns true if the event matches, ignoring [`Selector::condition`].
     #[must_use]
     pub fn matches(&self, event: &EventRecord) -> bool {

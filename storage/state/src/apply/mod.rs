@@ -14,7 +14,7 @@ use crate::row::StateError;
 use crate::{account, audit, authority, driver, evaluation, event, feed, image, job, node};
 use crate::{parameter, policy, prune, refresh, registry, request, token, user, version, vex};
 use kedge_artifact::time::Timestamp;
-use kedge_model::audit::LEVEL as LEVEL_AUDIT;
+use kedge_model::audit::{LEVEL as LEVEL_AUDIT, Origin};
 use kedge_model::cluster::{ClusterVersion, LEVEL_FIRST};
 use kedge_model::command::entities::Change;
 use kedge_model::command::{Command, Entry, Needs, Outcome, Response};
@@ -212,16 +212,9 @@ impl Applier {
             let (events, writes, added) = Default::default();
             return Ok(Applied { response, events, writes, added, level });
         }
-        let request = EntryCommand { entry, command, index };
+        let request = EntryCommand { entry, command, origin, index };
         let (response, mut writes, events) = run(txn, &request, level, &self.allowed)?;
         self.forget(&writes);
-        if let Some(origin) = origin {
-            // The audit record is written together with the change, and also if nothing changed.
-            let subject = audit::subject(txn, level, command, &response)?;
-            let mut own = Txn::over(txn, writes);
-            audit::record(&mut own, entry, (origin, subject), &response)?;
-            writes = own.into_batch();
-        }
         // Idle workers poll repeatedly, so empty results are not stored. A granted lease is stored
         // so that the job is not handed out twice.
         remembered &= !matches!(
@@ -261,12 +254,14 @@ type RunOutput = (Outcome, Batch, Vec<Event>);
 struct EntryCommand<'e> {
     entry: &'e Entry,
     command: &'e Command,
+    /// The request, if the command is audited.
+    origin: Option<&'e Origin>,
     index: u64,
 }
 
 fn run(
     txn: &Txn<'_>,
-    &EntryCommand { entry, command, index }: &EntryCommand<'_>,
+    &EntryCommand { entry, command, origin, index }: &EntryCommand<'_>,
     level: u32,
     allowed: &Allowed,
 ) -> std::result::Result<RunOutput, StateError> {
@@ -274,16 +269,26 @@ fn run(
     let events = Vec::new();
     let txn = Txn::new(base);
     let mut work = Work { txn, entry, index, level, events, ordinal: 0, allowed };
-    match dispatch(&mut work, command) {
-        Ok(response) => Ok((Ok(response), work.txn.into_batch(), work.events)),
-        Err(Refusal::Rejected(rejection)) => Ok((Err(rejection), Batch::new(), Vec::new())),
-        Err(Refusal::Broken(error)) => match too_large(&error) {
-            // The entity's own limits should have rejected this earlier. An oversized row is caused
-            // by the command, so it is a rejection and must never stop a node.
-            Some(rejection) => Ok((Err(rejection), Batch::new(), Vec::new())),
-            None => Err(error),
-        },
+    let response = match dispatch(&mut work, command) {
+        Ok(response) => Ok(response),
+        Err(Refusal::Rejected(rejection)) => Err(rejection),
+        // The entity's own limits should have rejected an oversized row earlier. The command causes it,
+        // so it is a rejection and must never stop a node.
+        Err(Refusal::Broken(error)) => Err(too_large(&error).ok_or(error)?),
+    };
+    if response.is_err() {
+        work.txn = Txn::new(base);
+        work.events.clear();
     }
+
+    // The audit record is written together with the change, and also if nothing changed. It follows the
+    // cluster version in which the command was proposed.
+    work.level = level;
+    if let Err(Refusal::Broken(error)) = audit::record(&mut work, base, origin, command, &response)
+    {
+        return Err(error);
+    }
+    Ok((response, work.txn.into_batch(), work.events))
 }
 
 pub(crate) fn too_large(error: &StateError) -> Option<Rejection> {

@@ -64,7 +64,7 @@ fn is_access_change(record: &AuditRecord, level: u32) -> bool {
     record.origin.operation == DROP_ACCESS || (record.outcome == "done" && changes_access)
 }
 
-fn key() -> Key {
+pub(super) fn key() -> Key {
     Key::new(Keyspace::System).text("retention")
 }
 
@@ -176,8 +176,9 @@ fn drop_records(work: &mut Work<'_, '_>, records: &[AuditRecord], operation: &st
             last.at
         ),
         outcome: "dropped",
+        changes: Vec::new(),
     };
-    Ok(append(&mut work.txn, fact)?)
+    append(work, fact)
 }
 
 /// Before [`RETENTION_SINCE`]: deletes the oldest records of any kind beyond a fixed limit.

@@ -196,7 +196,8 @@ fn the_account_limit_of_a_key_lasts_as_long_as_the_key() {
         key::Change::Update { user: user(), name: "a".into(), new_name, description: None };
     world.ok(admin(), entity(Change::Key(rename)));
     let renamed = kedge_state::key::get(&world.kv, "dan", "c").unwrap().unwrap();
-    assert!(kedge_state::key::is_account_only(&world.kv, &renamed).unwrap());
+    let only_account = kedge_state::key::only_account(&world.kv, &renamed, &"acme".into());
+    assert_eq!(only_account.unwrap(), Some("acme".into()));
     let markers =
         |world: &World| world.kv.prefix(&[Keyspace::AccountOnlyKeys as u8], 9).unwrap().len();
     world.ok(admin(), entity(Change::Key(key::Change::Delete { user: user(), name: "c".into() })));

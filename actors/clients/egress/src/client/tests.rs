@@ -66,7 +66,7 @@ async fn get(client: &Client, url: &str) -> Result<u16, Fault> {
 }
 
 fn guarded(explicit: bool) -> Reach {
-    Reach::Guarded(Rules { networks: Arc::new([]), explicit })
+    Reach::Guarded(Rules { networks: Arc::new([]), explicit, is_for_tenant: false })
 }
 
 #[tokio::test]

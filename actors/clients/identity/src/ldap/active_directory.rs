@@ -1,4 +1,4 @@
-//! Active Directory: qualified login names, nested groups and disabled accounts (MS-ADTS).
+//! Active Directory: qualified login names and nested groups (MS-ADTS).
 
 use super::{
     Directory, Groups, comparable, failed, first, search, search_groups, too_many_groups, values,
@@ -10,14 +10,12 @@ use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
 /// The attributes of a user that this module reads.
-pub(super) const USER_ATTRIBUTES: [&str; 3] = ["objectSid", "primaryGroupID", "userAccountControl"];
+pub(super) const USER_ATTRIBUTES: [&str; 2] = ["objectSid", "primaryGroupID"];
 
 /// `LDAP_CAP_ACTIVE_DIRECTORY_OID`, which a domain controller lists in its root entry.
 const CAPABILITY: &str = "1.2.840.113556.1.4.800";
 /// Matches groups with the bit `GROUP_TYPE_SECURITY_ENABLED`.
 const SECURITY_GROUP: &str = "(groupType:1.2.840.113556.1.4.803:=2147483648)";
-/// A bit of `userAccountControl`.
-const ACCOUNT_DISABLED: i64 = 2;
 
 pub(super) struct Forest {
     /// The DN of the container that lists the domains with their NetBIOS and DNS names.
@@ -63,11 +61,6 @@ impl Forest {
         found.retain(|entry| Some(domain_dn(&entry.dn)) == domain);
         Ok(found)
     }
-}
-
-pub(super) fn is_disabled(user: &SearchEntry) -> bool {
-    let flags = first(user, "userAccountControl").and_then(|text| text.parse::<i64>().ok());
-    flags.is_some_and(|flags| flags & ACCOUNT_DISABLED != 0)
 }
 
 /// Returns the security groups in the user's domain that contain the user at any depth. Each level

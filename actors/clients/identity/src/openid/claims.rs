@@ -5,7 +5,7 @@ use serde_json::{Map, Value};
 
 /// Returns the claim at a path such as `realm_access.roles`. Names may contain dots themselves, as
 /// URLs and client IDs do, so the longest matching name takes precedence.
-pub(super) fn find<'a>(claims: &'a Map<String, Value>, path: &str) -> Option<&'a Value> {
+pub(crate) fn find<'a>(claims: &'a Map<String, Value>, path: &str) -> Option<&'a Value> {
     let nested =
         |(dot, _): (usize, &str)| find(claims.get(&path[..dot])?.as_object()?, &path[dot + 1..]);
     claims.get(path).or_else(|| path.rmatch_indices('.').find_map(nested))

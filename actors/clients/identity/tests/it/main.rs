@@ -19,7 +19,11 @@ use std::time::Duration;
 fn egress() -> Client {
     let options = Options {
         user_agent: "test".into(),
-        reach: Reach::Guarded(Rules { networks: Arc::new([]), explicit: true }),
+        reach: Reach::Guarded(Rules {
+            networks: Arc::new([]),
+            explicit: true,
+            is_for_tenant: false,
+        }),
         trust: Trust::Roots(Vec::new()),
         connect_timeout: Duration::from_secs(5),
         read_timeout: Duration::from_millis(500),

@@ -1,6 +1,6 @@
 //! ArcSight Common Event Format (CEF) for SIEMs: one line per vulnerability or resource.
 
-use crate::message::{Message, Topic, line};
+use crate::message::{Message, Resource, Topic, line};
 use crate::title::is_news;
 use kedge_artifact::time::Timestamp;
 
@@ -67,6 +67,24 @@ fn affected(topic: &Topic, id: &str) -> String {
     parts.join("; ")
 }
 
+fn audit_fields<'a>(topic: &'a Topic, record: &'a Resource) -> Fields<'a> {
+    let detail = |name: &str| topic.details.get(name).map_or("", String::as_str);
+
+    vec![
+        ("suser", detail("user")),
+        ("src", detail("address")),
+        ("request", detail("path")),
+        ("outcome", detail("outcome")),
+        ("cn1Label", "record"),
+        ("cn1", &record.id),
+        ("cs1Label", "subject"),
+        ("cs1", &record.note),
+        ("cs2Label", "account"),
+        ("cs2", &record.account),
+        ("msg", detail("changes")),
+    ]
+}
+
 pub(crate) fn lines(message: &Message) -> Vec<Line> {
     // Use epoch milliseconds, because the other CEF time formats lack a time zone.
     let start = message.created_at.parse::<Timestamp>().map_or(0, |at| at.0).to_string();
@@ -91,6 +109,12 @@ pub(crate) fn lines(message: &Message) -> Vec<Line> {
         }
         for one in &topic.resources {
             let mut fields = common();
+            if topic.resource_type == "audit_record" {
+                fields.extend(audit_fields(topic, one));
+                lines.push(written(topic, &topic.message, &topic.level, fields));
+                continue;
+            }
+
             fields.extend([
                 (
                     "request",

@@ -116,7 +116,7 @@ impl ProviderClient {
         }
         // The operator chose the service, so private addresses are allowed.
         let networks = self.options.allowed_networks.clone().into();
-        let rules = Rules { networks, explicit: true };
+        let rules = Rules { networks, explicit: true, is_for_tenant: false };
         let reach = match proxy {
             Some(proxy) => Reach::Through(rules, proxy.clone()),
             None => Reach::Anywhere { proxy: None },

@@ -22,7 +22,8 @@ pub struct Requirement {
 impl Requirement {
     pub(crate) fn new(name: &str, range: &str) -> Self {
         let name = crate::text::cut(name);
-        let range = crate::text::cut(&crate::places::without_user(range.trim()));
+        let range =
+            crate::text::cut(&kedge_artifact::credentials::without_credentials(range.trim()));
 
         Self { name, range, ..Self::default() }
     }

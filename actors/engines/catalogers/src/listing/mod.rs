@@ -13,12 +13,12 @@ use self::limits::{
 };
 use super::development::{DEPENDENCIES_CUT, EdgeRange, LockedRoot, Purpose};
 use super::octets::{FileProblems, cut};
-use super::places::without_user;
 use super::{
     CatalogResult, DEVELOPMENT_NOT_READ, DEVELOPMENT_VERSION_NOT_EXACT, Need, ProvidedName,
     UnversionedPackage, VERSION_NOT_EXACT,
 };
 use super::{blank, text};
+use kedge_artifact::credentials::without_credentials;
 use kedge_artifact::hash::{self, Hash};
 use kedge_artifact::package::{Package, PackageKind};
 use kedge_artifact::problem::Problem;
@@ -252,7 +252,7 @@ impl Listing {
 
     /// Adds an alternative name for a package.
     pub(super) fn provide(&mut self, package: u32, name: &str) {
-        let name = &*without_user(name);
+        let name = &*without_credentials(name);
         let known = |row: &ProvidedName| row.package == package && row.name == name;
         if !text::is_token(name) || self.provides.iter().rev().take(100).any(known) {
             return;
@@ -292,7 +292,7 @@ impl Listing {
     ) {
         self.lacks_runtime_version |= !development;
         if self.left_out < UNVERSIONED_MAX {
-            let name = text::cut(&without_user(name));
+            let name = text::cut(&without_credentials(name));
             self.unversioned.push(UnversionedPackage { kind, name, range: text::cut(range) });
         }
         self.left_out += 1;
@@ -300,7 +300,7 @@ impl Listing {
 
     /// Reports an included file that is not in the scanned tree.
     pub(super) fn missing_include(&mut self, name: &str, development: bool) {
-        let (code, name) = ("include_not_read", without_user(name));
+        let (code, name) = ("include_not_read", without_credentials(name));
         let message = format!(
             "included file {name:?} was not read; scan a directory that contains both files"
         );
@@ -312,7 +312,8 @@ impl Listing {
 
     /// Reports that packages of the file may be missing.
     pub(super) fn degraded(&mut self, code: &str, message: impl Display) {
-        self.problems.degraded(code, cut(without_user(&message.to_string()), MESSAGE_BYTES_MAX));
+        let message = without_credentials(&message.to_string()).into_owned();
+        self.problems.degraded(code, cut(message, MESSAGE_BYTES_MAX));
     }
 
     pub(super) fn finish(mut self) -> CatalogResult {

@@ -20,9 +20,9 @@ use crate::declaration::{Declaration, Usage, is_exact};
 use crate::development::{DirectDependency, Purpose};
 use crate::limits::MANIFEST_BYTES_MAX;
 use crate::listing::{json, plain_range};
-use crate::places::without_user;
 use crate::{CatalogResult, Cataloger, CatalogerInput, Need, Reads, Want};
 use crate::{evidence, fingerprint, text, workspace};
+use kedge_artifact::credentials::without_credentials;
 use kedge_artifact::package::{Package, PackageDetails, PackageKind};
 use kedge_artifact::problem::Problem;
 use kedge_artifact::project::Override;
@@ -198,7 +198,9 @@ fn direct_dependencies(manifest: &Manifest<'_>) -> Vec<DirectDependency> {
     for (list, development) in lists {
         for (name, range) in json::strings(manifest.0.get(list).copied()) {
             if asked.len() < NEEDS_MAX && is_name(&name) {
-                let descriptor = without_user(&format!("{name}@{range}").replacen("@npm:", "@", 1));
+                let descriptor =
+                    without_credentials(&format!("{name}@{range}").replacen("@npm:", "@", 1))
+                        .into_owned();
                 let (kind, any_of) = (PackageKind::Npm, vec![descriptor, name.into_owned()]);
                 asked.push(DirectDependency { kind, any_of, version: String::new(), development });
             }
@@ -282,7 +284,7 @@ fn add_overrides(list: &Value, keys: &mut Vec<String>, overrides: &mut Vec<Overr
 
         let named = if selector == "." { keys.last().unwrap_or(selector) } else { selector };
         let name = overridden_name(named);
-        keys.push(text::cut(&without_user(selector)));
+        keys.push(text::cut(&without_credentials(selector)));
         match value.as_str() {
             Some(range) => {
                 overrides.push(Override { keys: keys.clone(), name, range: plain_range(range) });
@@ -294,7 +296,11 @@ fn add_overrides(list: &Value, keys: &mut Vec<String>, overrides: &mut Vec<Overr
 }
 
 fn without_secret(url: String) -> String {
-    if crate::has_credentials(url.as_bytes()) { without_user(&url) } else { url }
+    if crate::has_credentials(url.as_bytes()) {
+        without_credentials(&url).into_owned()
+    } else {
+        url
+    }
 }
 
 /// Returns the package that an override selects: `b` in `a/**/b`, `a>b@1` or `b@npm:^1`.

@@ -1,8 +1,9 @@
 //! Names and sources of Node modules.
 
 use crate::listing::ListedPackage;
-use crate::places::{vcs_url, without_user};
+use crate::places::vcs_url;
 use crate::text;
+use kedge_artifact::credentials::without_credentials;
 use kedge_artifact::package::{Package, PackageDetails, PackageKind};
 use kedge_artifact::provenance::Provenance;
 
@@ -60,7 +61,7 @@ impl Source {
             return Self::git(address, fragment);
         }
         if address.starts_with("http") && !address.contains("/-/") {
-            return Self { download: without_user(address), ..Self::default() };
+            return Self { download: without_credentials(address).into_owned(), ..Self::default() };
         }
         Self::default()
     }

@@ -9,8 +9,9 @@ use super::names::{listed, requirement_name};
 use super::{groups, resolution};
 use crate::development;
 use crate::listing::{self, Listing, limits::TOML_BYTES_MAX};
-use crate::places::{file_name, vcs_url, without_user};
+use crate::places::{file_name, vcs_url};
 use crate::{CatalogResult, Cataloger, CatalogerInput, Reads, Want};
+use kedge_artifact::credentials::without_credentials;
 use kedge_artifact::hash::Hash;
 use kedge_artifact::package::{Package, PackageKind};
 use kedge_artifact::provenance::Provenance;
@@ -201,7 +202,8 @@ struct Source {
 fn source(row: &Table) -> Source {
     let git =
         |url: &str, revision: &str| Source { vcs: vcs_url(url, revision), download: String::new() };
-    let archive = |url: &str| Source { vcs: String::new(), download: without_user(url) };
+    let archive =
+        |url: &str| Source { vcs: String::new(), download: without_credentials(url).into_owned() };
     // poetry and uv: `source`; PEP 751: `vcs` or `archive`; pdm: `git` or `url` in the package.
     if let Some(source) = row.get("source").and_then(Value::as_table) {
         if let Some(url) = text(source, "git") {

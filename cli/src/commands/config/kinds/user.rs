@@ -4,7 +4,7 @@ use super::grant::{self, Grant, Holder};
 use super::{Kind, Mistake, Reference, Settings, Update, mistake, some};
 use crate::commands::config::node::{ADMIN, Node};
 use crate::commands::config::resource::{Key, Resource};
-use crate::exit::Failure;
+use crate::exit::{Exit, Failure};
 use kedge_api::anchore::groups::{
     AddUserGroupUsers, DeleteUserGroupUsers, ListUserGroups, MemberName, UserGroupUsersPost,
     UserGroupUsersQuery, UserGroupsQuery,
@@ -22,6 +22,7 @@ use std::collections::BTreeSet;
 
 pub(crate) const PASSWORD: &str = "password";
 const FULL_CONTROL: &str = "full-control";
+const ADMINISTRATOR: &str = "administrator";
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -43,10 +44,15 @@ impl Settings for User {
 
         let mut resources = Vec::new();
         for user in client.call(ListUsers { account_name: account.to_owned() }).await? {
+            // Pruning such a user would delete its rule.
+            if user.kedge_trust_rule {
+                continue;
+            }
+
             let groups =
                 grants.groups.iter().filter(|(_, members)| members.contains(&user.username));
             let mut settings = Self {
-                administrator: account == ADMIN && !user.kedge_limited,
+                administrator: false,
                 provider: user.idp_name.unwrap_or_default(),
                 roles: grants.of(&Holder::User(user.username.clone())),
                 groups: groups.map(|(group, _)| group.name.clone()).collect(),
@@ -75,7 +81,10 @@ impl Settings for User {
         }
 
         let current = current.unwrap_or_default();
-        set_roles(update.client, &update.key.name, &current.roles, &self.roles).await?;
+        if current.administrator && !self.administrator {
+            revoke_implied_role(update.client, &update.key.name).await?;
+        }
+        set_roles(update.client, &update.key.name, &current.all_roles(), &self.all_roles()).await?;
 
         for group in self.groups.symmetric_difference(&current.groups) {
             set_membership(update.client, &update.key.name, group, self.groups.contains(group))
@@ -90,28 +99,22 @@ impl Settings for User {
     }
 
     fn normalize(&mut self, key: &mut Key) -> Result<(), Mistake> {
+        grant::normalize(&mut self.roles, &key.account)?;
+        self.omit_implied_role();
+
         if self.administrator && key.account != ADMIN {
             return Err(mistake(
                 "spec.administrator",
                 "only users of the account admin are administrators",
             ));
         }
-
-        grant::normalize(&mut self.roles, &key.account)?;
-        self.omit_implied_role();
         Ok(())
     }
 
     async fn check(self, _: &Client, current: Option<&Self>) -> Result<Option<Mistake>, Failure> {
-        let field = match current {
-            Some(current) if current.administrator != self.administrator => "spec.administrator",
-            Some(current) if current.provider != self.provider => "spec.provider",
-            Some(_) | None => return Ok(None),
-        };
-        Ok(Some(mistake(
-            field,
-            "the node has another value, which cannot change; delete the user first",
-        )))
+        let is_changed = current.is_some_and(|current| current.provider != self.provider);
+        let text = "the node has another value, which cannot change; delete the user first";
+        Ok(is_changed.then(|| mistake("spec.provider", text)))
     }
 
     fn references(&self, _: &Key) -> Vec<Reference> {
@@ -127,13 +130,28 @@ impl Settings for User {
     }
 }
 
+fn in_admin(role: &str) -> Grant {
+    Grant { account: ADMIN.to_owned(), role: role.to_owned(), ..Grant::default() }
+}
+
+/// Files do not show the full control that an administrator may also have.
+async fn revoke_implied_role(client: &Client, name: &str) -> Result<(), Failure> {
+    let revoked = set_roles(client, name, &[in_admin(FULL_CONTROL)], &[]).await;
+    revoked.or_else(|failure| if failure.exit == Exit::NotFound { Ok(()) } else { Err(failure) })
+}
+
 impl User {
+    /// Replaces the role `administrator` with the field of that name.
     fn omit_implied_role(&mut self) {
-        let implied =
-            Grant { account: ADMIN.to_owned(), role: FULL_CONTROL.to_owned(), ..Grant::default() };
+        self.administrator |= self.roles.contains(&in_admin(ADMINISTRATOR));
         if self.administrator {
-            self.roles.retain(|grant| *grant != implied);
+            self.roles.retain(|grant| ![ADMINISTRATOR, FULL_CONTROL].map(in_admin).contains(grant));
         }
+    }
+
+    fn all_roles(&self) -> Vec<Grant> {
+        let administrator = self.administrator.then(|| in_admin(ADMINISTRATOR));
+        self.roles.iter().cloned().chain(administrator).collect()
     }
 
     /// Without a password or provider, the user can log in only with API keys.
@@ -149,7 +167,7 @@ impl User {
             username: update.name(),
             password: password.or(has_no_login.then_some(random)),
             idp_name: some(&self.provider),
-            role: self.administrator.then(|| FULL_CONTROL.to_owned()),
+            role: None,
         };
         update.client.send(CreateUserWithRole { account_name: account_name.clone(), body }).await?;
 

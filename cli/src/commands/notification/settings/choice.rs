@@ -8,6 +8,9 @@ use kedge_artifact::text::wildcard;
 /// Event type for new vulnerabilities.
 const VULNERABILITIES: &str = "user.checks.tag.vulnerabilities.update";
 
+/// For an endpoint that gets only the messages of teams, saved views and tickets.
+const NO_EVENTS: &str = "none";
+
 /// Returns true if the selector's pattern (`*` is a wildcard) matches new vulnerability events.
 fn covers_vulnerabilities(selector: &Selector) -> bool {
     wildcard(&selector.event_type, VULNERABILITIES) && selector.level.as_deref() != Some("error")
@@ -50,6 +53,13 @@ impl SettingsArgs {
         if self.on.is_empty() && !is_set {
             return Ok(None);
         }
+        if self.on == [NO_EVENTS] {
+            if is_set {
+                return Err(Failure::usage("--on none selects no events, so it takes no filters"));
+            }
+            return Ok(Some(Vec::new()));
+        }
+
         let mut selectors = match &self.on[..] {
             [] => known.to_vec(),
             events => {

@@ -1,7 +1,7 @@
 //! Exports the audit log in pages, each with a signed checkpoint that proves its completeness.
 
 use crate::Context;
-use crate::access::audit::record_to_api;
+use crate::access::audit::{Period, record_to_api};
 use crate::access::logins;
 use crate::error::AppError;
 use crate::identity::Identity;
@@ -40,19 +40,24 @@ pub(super) async fn export_audit_records(
     _: &Identity,
     ExportAuditRecords { query }: ExportAuditRecords,
 ) -> Result<AuditExportPage, AppError> {
-    let AuditExportQuery { after } = query;
-    let after = after.unwrap_or(0);
+    let AuditExportQuery { after, since, until } = query;
+    let period = Period::parse(since, until)?;
+
     // The time is taken before the read, so that no record older than the checkpoint is missing.
     let at = cx.now().to_string();
     let read = cx.read_blocking(move |handle| {
         handle.read(|view| {
+            let (first, last) = period.numbers(view)?;
+            let after = after.unwrap_or(0).max(first);
+
             // In this order, `dropped_through` covers every gap even if pruning runs in between.
             let records = state::after(view, after, AUDIT_PAGE_MAX + 1)?;
-            Ok::<_, StateError>((records, state::dropped_through(view)?))
+            Ok::<_, StateError>((records, after, last, state::dropped_through(view)?))
         })
     });
-    let (mut records, dropped_through) = read.await?;
-    let is_end = records.len() <= AUDIT_PAGE_MAX;
+    let (mut records, after, last, dropped_through) = read.await?;
+    let is_end = records.len() <= AUDIT_PAGE_MAX && records.iter().all(|it| it.number <= last);
+    records.retain(|record| record.number <= last);
     records.truncate(AUDIT_PAGE_MAX);
     let hashes: Vec<String> = records.iter().map(|record| record.hash().to_string()).collect();
     let checkpoint = Checkpoint {

@@ -14,6 +14,7 @@ pub(super) struct Filter {
     pub(super) outcome: Option<AuditOutcome>,
     /// In lowercase.
     pub(super) text: Option<String>,
+    pub(super) period: super::Period,
 }
 
 impl Filter {
@@ -27,7 +28,12 @@ impl Filter {
             &origin.path,
             &record.subject,
         ];
-        let contains = |text: &str| fields.iter().any(|field| field.to_lowercase().contains(text));
+        let changes = record.changes.iter();
+        let changes = changes.flat_map(|it| [&it.object, &it.field, &it.before, &it.after]);
+        let contains = |text: &str| {
+            fields.into_iter().chain(changes.clone()).any(|it| it.to_lowercase().contains(text))
+        };
+
         let outcome =
             if record.outcome == "done" { AuditOutcome::Done } else { AuditOutcome::Rejected };
         self.username.as_ref().is_none_or(|username| *username == record.user)
@@ -45,8 +51,9 @@ pub(super) fn newest(
     limit: usize,
 ) -> Result<(Vec<AuditRecord>, Option<u64>), StateError> {
     handle.read(|view| {
-        let dropped = state::dropped_through(view)?;
-        let latest = state::latest(view, 1)?.pop().map_or(0, |record| record.number);
+        let (after, last) = filter.period.numbers(view)?;
+        let dropped = state::dropped_through(view)?.max(after);
+        let latest = state::latest(view, 1)?.pop().map_or(0, |record| record.number).min(last);
         // The records in `dropped + 1..=unread` remain to be searched. Their numbers have no gaps.
         let mut unread = before.map_or(latest, |number| number.saturating_sub(1).min(latest));
         let floor = dropped.max(unread.saturating_sub(AUDIT_SEARCH_MAX));

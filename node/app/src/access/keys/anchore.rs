@@ -75,6 +75,7 @@ async fn create(
         expires_at: time("expires_at", &expires_at)?,
         scope: None,
         is_account_only: false,
+        valid_in: None,
     };
     let (row, value) = keys::create_key(cx, caller, owner, new).await?;
     Ok(to_api(cx, row, Some(value)))

@@ -1,9 +1,10 @@
 //! The kedge API for keys, which adds scopes and the time of the last use.
 
 use crate::Context;
-use crate::access::keys;
 use crate::access::keys::{NewKey, Owner};
 use crate::access::roles::key_scope;
+use crate::access::users::user_not_found;
+use crate::access::{authentication, keys};
 use crate::error::AppError;
 use crate::handler::{Handlers, time};
 use crate::identity::Identity;
@@ -13,6 +14,7 @@ use kedge_api::kedge::keys::{
 };
 use kedge_artifact::time::Timestamp;
 use kedge_model::key::ApiKey;
+use kedge_model::tokens::AccountName;
 use kedge_state::key as state;
 
 pub(crate) fn handlers() -> Handlers<Operations> {
@@ -25,8 +27,12 @@ fn to_api(
     last_used_at: Option<Timestamp>,
     value: Option<String>,
 ) -> Result<Key, AppError> {
+    let home = authentication::login(cx, &row.user)?.ok_or_else(user_not_found)?;
+    let valid_in = cx.handle().read(|view| state::only_account(view, &row, &home.user.account))?;
+
     Ok(Key {
-        account_only: cx.handle().read(|view| state::is_account_only(view, &row))?,
+        account_only: valid_in.is_some(),
+        valid_in: valid_in.map(|account| account.0),
         status: keys::key_status(cx, &row),
         name: row.name,
         description: Some(row.description).filter(|text| !text.is_empty()),
@@ -70,14 +76,30 @@ async fn create_key(
     caller: &Identity,
     CreateKey { body }: CreateKey,
 ) -> Result<Key, AppError> {
-    let KeyRequest { name, expires_at, description, scope, account_only, username, account } = body;
+    let KeyRequest {
+        name,
+        expires_at,
+        description,
+        scope,
+        account_only,
+        valid_in,
+        username,
+        account,
+    } = body;
     let new = NewKey {
         name,
         description: description.unwrap_or_default(),
         expires_at: time("expires_at", &expires_at)?,
         scope: scope.as_deref().map(key_scope).transpose()?,
         is_account_only: account_only,
+        valid_in: valid_in.clone().map(AccountName),
     };
+
+    // An administrator need not know the account of the key's user.
+    let named = username.as_deref().filter(|_| caller.reaches_all_accounts());
+    let login = named.map(|name| authentication::login(cx, name)).transpose()?.flatten();
+    let account = account.or(login.map(|login| login.user.account.0.clone())).or(valid_in);
+
     let owner = owner(caller, username.as_ref(), account.as_ref());
     let (row, value) = keys::create_key(cx, caller, owner, new).await?;
     to_api(cx, row, None, Some(value))

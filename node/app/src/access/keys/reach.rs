@@ -10,7 +10,7 @@ use kedge_model::key::ApiKey;
 use kedge_model::permission::Permission;
 use kedge_model::tokens::{AccountName, Caller};
 use kedge_state::row::StateError;
-use kedge_state::{access, account, key, user};
+use kedge_state::{access, account, administrator, key, user};
 
 const CHECK: &str = "integration-keys";
 
@@ -26,12 +26,13 @@ pub(crate) fn check_integration_keys(cx: &Context) -> Result<Finding, AppError> 
     let mut names = Vec::new();
     cx.handle().read(|view| {
         for user in user::users(view, AccountName::admin())? {
-            if !kedge_state::limited_user::is_administrator(view, &user)? {
+            if !administrator::is_administrator(view, &user)? {
                 continue;
             }
             for (key, _) in key::of_user(view, &user.name)? {
                 let is_active = keys::key_status(cx, &key) == ApiKeyStatus::Active;
-                if is_active && is_integration_key(&key) && !key::is_account_only(view, &key)? {
+                let is_unlimited = key::only_account(view, &key, &user.account)?.is_none();
+                if is_active && is_integration_key(&key) && is_unlimited {
                     names.push(format!("{}/{}", key.user, key.name));
                 }
             }

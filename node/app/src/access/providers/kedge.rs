@@ -1,7 +1,7 @@
 //! The kedge API for identity providers.
 
 use crate::Context;
-use crate::access::providers::{self, ProviderInput, administrators};
+use crate::access::providers::{self, ProviderInput};
 use crate::access::saml::{self, apply_metadata, idp_metadata};
 use crate::access::sign_on;
 use crate::error::AppError;
@@ -140,7 +140,6 @@ fn protocol_to_api(
 fn warnings(provider: &Provider, domains: &[String]) -> Vec<String> {
     let is_google = provider.protocol.authority() == "https://accounts.google.com";
     let mut warnings = Vec::new();
-    warnings.extend(administrators::warning(provider));
     if is_google && domains.is_empty() && provider.new_users.is_some() {
         warnings.push("Google accounts from any domain can log in; set the allowed domains".into());
     }

@@ -13,13 +13,13 @@ use kedge_api::kedge::roles::{
     OwnAccounts, OwnPermissions, PutRole, RoleReport, RoleRequest,
 };
 use kedge_api::names::check_user_name;
-use kedge_model::account::AccountState;
+use kedge_model::account::{AccountState, Role};
 use kedge_model::own_role::{self, AnyRole};
 use kedge_model::permission::Permission;
 use kedge_model::role::{HeldRole, RoleOrigin};
 use kedge_model::team_role::TEAM_PERMISSIONS;
 use kedge_model::tokens::{AccountName, Caller};
-use kedge_state::{access, account, limited_user, role as state, team_role, user};
+use kedge_state::{access, account, administrator, role as state, team_role, user};
 
 pub(crate) fn handlers() -> Handlers<Operations> {
     Handlers::new()
@@ -105,7 +105,12 @@ async fn explain_access(
     let is_visible =
         user == caller.user || row.account == account || cx.authorize(caller, &may_get).is_ok();
     let mut roles = roles::all_roles(cx)?;
+    // Any role would be a better suggestion than that of an administrator.
     roles.retain(|role| role.permits(permission));
+    if roles.len() > 1 {
+        roles.retain(|role| *role != Role::Administrator.into());
+    }
+
     cx.handle().read(|view| {
         let subject = Caller::User { user: row.name.clone(), account: row.account.clone() };
         let decision = access::check(view, &subject, &account, permission, now)?;
@@ -123,8 +128,8 @@ async fn explain_access(
         let reason = match &decision {
             Err(rejection) if teams.is_empty() => rejection.message.clone(),
             Err(_) => format!("allowed only for the assets of the team {}", teams.join(" and ")),
-            Ok(_) if limited_user::is_administrator(view, &row)? => {
-                "members of the admin account have all permissions".to_owned()
+            Ok(_) if administrator::is_administrator(view, &row)? => {
+                "allowed by the role administrator".to_owned()
             }
             Ok(_) => {
                 let granting = held.iter().filter(|held| permits(held));

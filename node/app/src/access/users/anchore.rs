@@ -1,6 +1,7 @@
 //! The Anchore API for users and their passwords.
 
 use crate::Context;
+use crate::access::roles::NewMember;
 use crate::access::users::{change_user, find_user, has_password, to_api};
 use crate::access::{accounts, providers, roles};
 use crate::error::AppError;
@@ -14,7 +15,7 @@ use kedge_api::anchore::users::{
     ListUsersWithRoles, MASKED, Operations, User, UserCreationRequest, UserKind, Users,
 };
 use kedge_api::names::{check_external_user_name, check_user_name};
-use kedge_model::account::NO_PASSWORD;
+use kedge_model::account::{NO_PASSWORD, Role};
 use kedge_model::command::Command;
 use kedge_model::permission::Permission;
 use kedge_model::rejection::{Rejection, RejectionCode};
@@ -143,7 +144,7 @@ async fn list_users(
 }
 
 /// Creates a user. The user gets full control of the account if the caller has it, and otherwise
-/// no role.
+/// no role. As in Anchore, a user of `admin` also becomes an administrator.
 async fn create_user(
     cx: &Context,
     caller: &Identity,
@@ -166,7 +167,15 @@ async fn create_user(
         None => check_user_name(&username).map_err(AppError::invalid)?,
     }
     if let Some(provider) = provider {
-        return providers::invite(cx, caller, account, username, provider).await.map(to_api);
+        let profile = providers::invite(cx, caller, account.clone(), username, provider).await?;
+        if !account.is_admin() || profile.is_administrator {
+            return Ok(to_api(profile));
+        }
+
+        let role = Role::Administrator.as_str().to_owned();
+        let member = NewMember { user: profile.user.name.clone(), account, role, expires_at: None };
+        roles::grant_role(cx, caller, member).await?;
+        return roles::profile(cx, profile.user, None).map(to_api);
     }
     let Some(password) = password else {
         return Err(AppError::invalid("'password' is a required property"));

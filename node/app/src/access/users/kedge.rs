@@ -14,11 +14,14 @@ use kedge_api::anchore::users::{Secret, User};
 use kedge_api::kedge::users::{CreateUserWithRole, NewUserRequest, Operations};
 use kedge_api::names::{check_external_user_name, check_user_name};
 use kedge_model::account::{NO_PASSWORD, Role};
+use kedge_model::cluster::check_level;
 use kedge_model::command::Command;
 use kedge_model::limited_user;
 use kedge_model::password::weakness;
 use kedge_model::permission::Permission;
+use kedge_model::role::ADMINISTRATOR_LEVEL;
 use kedge_model::tokens::AccountName;
+use kedge_state::version;
 
 const FULL_CONTROL: &str = Role::FullControl.as_str();
 
@@ -51,10 +54,8 @@ async fn create_user_with_role(
         cx.authorize(caller, &Need::In(account.clone(), Permission::CreateRoleMember))?;
         roles::provide_role(cx, role).await?;
     }
-    let is_limited = account.is_admin() && role.as_deref() != Some(FULL_CONTROL);
     let login = (password.map(Secret::into_text), idp_name);
-    let pending =
-        create_pending_user(cx, caller, account.clone(), username, login, is_limited).await?;
+    let pending = create_pending_user(cx, caller, account.clone(), username, login).await?;
     let name = pending.name.clone();
     if let Err(error) = complete_user(cx, caller, pending, role).await {
         let delete = Command::DeleteUser { account, name: name.clone() };
@@ -72,7 +73,6 @@ async fn create_pending_user(
     account: AccountName,
     name: String,
     (password, provider): (Option<String>, Option<String>),
-    is_limited: bool,
 ) -> Result<PendingUser, AppError> {
     match (password, provider) {
         (Some(password), None) => {
@@ -81,7 +81,7 @@ async fn create_pending_user(
                 return Err(AppError::invalid(reason));
             }
             let password_hash = Some(cx.access.passwords.hash(password).await?);
-            if is_limited {
+            if account.is_admin() {
                 let create = limited_user::Change::Create { name: name.clone() };
                 cx.change(caller.caller(), create).await?;
                 return Ok(PendingUser { name, account, has_full_control: false, password_hash });
@@ -95,11 +95,12 @@ async fn create_pending_user(
             let has_full_control = !created.roles.is_empty();
             Ok(PendingUser { name, account, has_full_control, password_hash })
         }
-        (None, Some(_)) if is_limited => Err(AppError::invalid(
-            "a single sign-on user of the account admin has full access to every account; choose \
-             the role full-control, or create the user in another account and grant a role in admin",
-        )),
         (None, Some(provider)) => {
+            // Before that version, the user would be an administrator.
+            if account.is_admin() {
+                check_level(cx.handle().read(version::level)?, ADMINISTRATOR_LEVEL)?;
+            }
+
             providers::invite(cx, caller, account.clone(), name.clone(), provider).await?;
             Ok(PendingUser { name, account, has_full_control: false, password_hash: None })
         }

@@ -4,18 +4,23 @@
 use crate::Context;
 use crate::error::AppError;
 use crate::identity::Identity;
+use kedge_model::audit::EVENT_PREFIX;
 use kedge_model::notification::{Delivery, Endpoint};
 use kedge_model::permission::Permission;
+use kedge_state::notification::audit::receives_audit_log;
 use kedge_state::notification::is_global;
 
-/// Requires `permission` in the domain `system` if the endpoint receives events of all accounts.
+/// Requires `permission` in the domain `system` if the endpoint receives events of all accounts, or
+/// the audit log.
 pub(super) fn allow_global(
     cx: &Context,
     caller: &Identity,
     endpoint: &Endpoint,
     permission: Permission,
 ) -> Result<(), AppError> {
-    if is_global(endpoint) { cx.allow_system(caller, permission) } else { Ok(()) }
+    let is_restricted =
+        is_global(endpoint) || cx.handle().read(|view| receives_audit_log(view, endpoint))?;
+    if is_restricted { cx.allow_system(caller, permission) } else { Ok(()) }
 }
 
 /// Returns true if the caller may read and resend a delivery of the request's account.
@@ -28,5 +33,6 @@ pub(super) fn is_visible(
     let mut resources = delivery.topics.iter().flat_map(|topic| &topic.resources);
     caller.reaches_all_accounts()
         || !endpoint.is_some_and(is_global)
+            && !delivery.topics.iter().any(|topic| topic.event.starts_with(EVENT_PREFIX))
             && resources.all(|resource| resource.account == delivery.account)
 }

@@ -2,8 +2,7 @@
 
 use super::new_id;
 use crate::error::AppError;
-use kedge_model::event::EventLevel;
-use kedge_model::notification::{Condition, Selector};
+use kedge_model::notification::Selector;
 
 /// Validates a selector, and assigns an ID if it has none.
 pub(super) fn validate_selector(mut selector: Selector) -> Result<Selector, AppError> {
@@ -29,26 +28,6 @@ pub(super) fn validate_selector(mut selector: Selector) -> Result<Selector, AppE
     Ok(selector)
 }
 
-/// Returns selectors for errors, changed results, alerts, upcoming expirations, requests for approval
-/// and reviews.
 pub(super) fn default_selectors() -> Result<Vec<Selector>, AppError> {
-    let selector = |event: &str, level| Selector {
-        id: String::new(),
-        is_global: false,
-        level,
-        resource_kind: "*".to_owned(),
-        event: event.to_owned(),
-        condition: Condition::default(),
-    };
-    let selectors = [
-        selector("*", Some(EventLevel::Error)),
-        selector(kedge_model::source::VERDICT_EVENT, None),
-        selector("user.checks.tag.policy_evaluation.update", None),
-        selector("user.checks.tag.vulnerabilities.update", None),
-        selector("user.alert.*", None),
-        selector("user.*.expiring", None),
-        selector("user.*.requested", None),
-        selector(kedge_model::waiver::REVIEW_EVENT, None),
-    ];
-    selectors.into_iter().map(validate_selector).collect()
+    Selector::defaults().map(validate_selector).collect()
 }

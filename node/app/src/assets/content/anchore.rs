@@ -19,9 +19,11 @@ use kedge_api::anchore::content::{
     LicenseReviewResponse, LicenseSource, ListImageContent, ListImageMetadata, METADATA_TYPES,
     MalwareFinding, MalwareScan, MetadataResponse, Operations, PackageContent,
 };
+use kedge_artifact::credentials::without_credentials;
 use kedge_artifact::extras::{self, MalwareOutcome};
 use kedge_artifact::image::{FileEntry, FileKind};
 use kedge_artifact::package::{Package, PackageDetails, PackageKind};
+use kedge_layers::extras::secrets::redact;
 use kedge_model::permission::Permission;
 use serde_json::json;
 
@@ -298,9 +300,16 @@ fn extract_history(config: &[u8]) -> Result<Vec<u8>, AppError> {
     let invalid =
         |error: serde_json::Error| AppError::internal(format!("image configuration: {error}"));
     let config: serde_json::Value = serde_json::from_slice(config).map_err(invalid)?;
-    let entries = config.get("history").filter(|history| history.is_array());
-    let empty = serde_json::Value::Array(Vec::new());
-    serde_json::to_vec(entries.unwrap_or(&empty)).map_err(invalid)
+    let mut entries = config["history"].as_array().cloned().unwrap_or_default();
+
+    for field in
+        entries.iter_mut().filter_map(|it| it.as_object_mut()).flat_map(|it| it.values_mut())
+    {
+        if let serde_json::Value::String(text) = field {
+            *text = redact(text);
+        }
+    }
+    serde_json::to_vec(&entries).map_err(invalid)
 }
 
 async fn get_image_metadata_by_type(
@@ -313,12 +322,19 @@ async fn get_image_metadata_by_type(
     let image = analyzed_image(cx, caller, &digest, Permission::GetImage).await?;
     let results = cx.system().results();
     let bytes = match kind {
-        MetadataType::Manifest => results.manifest_bytes(&image).await?,
+        MetadataType::Manifest => {
+            // Builders copy the URL of the source, with the pipeline's token, into an annotation.
+            let manifest = results.manifest_bytes(&image).await?;
+            without_credentials(&String::from_utf8_lossy(&manifest)).into_owned().into_bytes()
+        }
         MetadataType::History => {
             let config = results.config_bytes(&image).await?;
             blocking(move || extract_history(&config)).await??
         }
-        MetadataType::Dockerfile => results.dockerfile(&image).await?.text.into_bytes(),
+        MetadataType::Dockerfile => {
+            let text = results.dockerfile(&image).await?.text;
+            blocking(move || redact(&text).into_bytes()).await?
+        }
     };
     Ok(MetadataResponse {
         image_digest: image.digest,

@@ -4,9 +4,9 @@
 use super::access::{Access, check_newer_password, kept_password};
 use super::name::check_registry_name;
 use super::{
-    ReachUpdate, RegistryEntry, check_candidate, check_identity, check_identity_access,
-    check_key_file, find_registry, get_entry, legacy_reach, merge_reach, parse_kind, put_registry,
-    registry_not_found, seal_password, validation_error,
+    ReachUpdate, RegistryEntry, check_candidate, check_hosts, check_identity,
+    check_identity_access, check_key_file, find_registry, get_entry, legacy_reach, merge_reach,
+    parse_kind, put_registry, registry_not_found, seal_password, validation_error,
 };
 use crate::error::AppError;
 use crate::handler::Handlers;
@@ -156,6 +156,7 @@ pub(super) async fn parse_new_registry(
         create: true,
         registry,
     };
+    check_hosts(cx, caller, &entry.registry, &reach)?;
     check_identity(cx, &entry, &password)?;
     check_identity_access(cx, caller, &entry, &password, &reach, None)?;
     Ok(NewRegistry { entry, password, reach })
@@ -234,6 +235,7 @@ async fn update_registry(
         }
         None => String::new(),
     };
+    check_hosts(cx, caller, &entry.registry, &reach)?;
     check_identity(cx, &entry, &password)?;
     check_identity_access(cx, caller, &entry, &password, &reach, Some(previous))?;
     let temporary =

@@ -102,6 +102,12 @@ pub(in crate::findings) fn check_approver(
     caller: &Identity,
     requesters: &[&str],
 ) -> Result<(), AppError> {
+    // Whoever can change a pipeline can act as its user.
+    if cx.handle().read(|view| kedge_state::trust::get(view, &caller.user))?.is_some() {
+        let text = "a pipeline cannot approve requests; approve with your own login";
+        return Err(Rejection::new(RejectionCode::Forbidden, text).into());
+    }
+
     let Some(hash) = &caller.key_hash else { return Ok(()) };
     let key =
         cx.handle().read(|view| key::by_hash(view, hash))?.ok_or(AppError::Unauthenticated)?;

@@ -1,6 +1,7 @@
 //! The handlers of Harbor's scanner adapter API.
 
 use crate::Context;
+use crate::access::authentication;
 use crate::assets::sboms;
 use crate::assets::sboms::SbomFormat;
 use crate::error::AppError;
@@ -24,6 +25,7 @@ use kedge_artifact::time::Timestamp;
 use kedge_model::image::Image;
 use kedge_model::permission::Permission;
 use kedge_model::scan::{Change, Scan};
+use kedge_state::key;
 use kedge_state::{feed, scan};
 use std::collections::BTreeMap;
 use tokio::time::Instant;
@@ -125,6 +127,9 @@ async fn accept_scan_request(
     // The request supplies a registry's address and credentials.
     cx.allow(caller, Permission::CreateRegistry)?;
     let requested = target::parse_scan(&cx.options().harbor, &url, &artifact)?;
+    if !is_set_up_by_operator(cx, caller)? {
+        crate::assets::registries::check_host(cx, caller, &requested.host)?;
+    }
     let id = ScanId::from_scan(&requested);
     // An analyzed image is not pulled again. An index always needs a registry lookup.
     let stored = harbor::single_image(cx, &caller.account, &requested.digest)?;
@@ -142,6 +147,19 @@ async fn accept_scan_request(
     Ok(Response::json(&ScanResponse { id: id.write() })?
         .with_status(202)
         .with_header(CONTENT_TYPE, SCAN_RESPONSE))
+}
+
+/// Returns true for the configured guest, and for a key that an administrator created. Their Harbor may
+/// be on the node's own machine.
+fn is_set_up_by_operator(cx: &Context, caller: &Identity) -> Result<bool, AppError> {
+    let Some(hash) = &caller.key_hash else { return Ok(caller.user == cx.options().harbor.guest) };
+
+    let creator = cx.handle().read(|view| match key::by_hash(view, hash)? {
+        Some(found) => key::creator(view, &found),
+        None => Ok(None),
+    })?;
+    let login = creator.map(|name| authentication::login(cx, &name)).transpose()?.flatten();
+    Ok(login.is_some_and(|login| login.is_administrator))
 }
 
 /// The requested kind of report, with its media type.

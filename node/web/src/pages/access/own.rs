@@ -46,6 +46,7 @@ pub(super) async fn new_key(visit: &Visit, username: Option<String>) -> Option<V
         description: None,
         scope: form.optional("scope"),
         account_only: false,
+        valid_in: None,
         username,
         account: None,
     };

@@ -12,10 +12,12 @@
 
 mod check;
 mod config;
+mod redact;
 mod rules;
 mod scan;
 
 pub use config::in_config;
+pub use redact::redact;
 pub use rules::{Rule, RulesError, SecretSearch};
 pub(crate) use scan::{Scan, ScanExtent};
 

@@ -27,7 +27,7 @@ pub(crate) struct Hit {
     pub(crate) fingerprint: Option<Digest>,
     pub(crate) checked: bool,
     /// Byte range of the value in the file.
-    span: Range<u64>,
+    pub(super) span: Range<u64>,
 }
 
 /// How much of the file was searched.
