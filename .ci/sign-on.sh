@@ -41,7 +41,7 @@ contains "$(python3 .ci/sign-on/browser.py "$node_url" corp eve.smith 2>&1)" 'cl
 "$KEDGECTL" sso update corp --secret-stdin <<<"$CLIENT_SECRET"
 cookie=$(python3 .ci/sign-on/browser.py "$node_url" corp eve.smith)
 expect 200 -H "cookie: $cookie"
-"$KEDGECTL" user add operator --account admin --sso corp
+"$KEDGECTL" user add operator --account admin --sso corp --role administrator
 contains "$("$KEDGECTL" user list --account admin)" administrator
 echo "ok: replacing reports dropped settings, and updating keeps them"
 

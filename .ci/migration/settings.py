@@ -239,7 +239,7 @@ def a_reverted_change_cannot_be_approved(node: Node) -> None:
 
 
 def prune_accounts_for_the_users_of_a_provider(node: Node) -> None:
-    node.run("user", "add", "eve@example.com", "-A", "admin", "--sso", "login")
+    node.run("user", "add", "eve@example.com", "-A", "admin", "--sso", "login", "--role", "administrator")
     node.run("user", "add", "kim@example.com", "-A", "shop", "--sso", "login")
     assert "delete user 'eve@example.com'" in node.run("config", "apply", FILES, "--prune", "--dry-run", status=2)
 

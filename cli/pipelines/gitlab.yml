@@ -22,6 +22,8 @@ kedge:
     KEDGE_REGISTRY_AUTH_HOST: $CI_REGISTRY
     KEDGE_REGISTRY_AUTH_USERNAME: $CI_REGISTRY_USER
     KEDGE_REGISTRY_AUTH_PASSWORD: $CI_REGISTRY_PASSWORD
+  id_tokens:
+    KEDGE_ID_TOKEN: {aud: $KEDGE_URL} # logs in to a node that has a trust rule
   cache:
     key: kedge-db
     paths: [.kedge/db, .kedge/layers]

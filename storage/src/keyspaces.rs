@@ -371,6 +371,8 @@ keyspaces! {
     TrustRules = 0xb2, Cluster;
     /// Markers for the endpoints that receive the audit log, by (account, id).
     AuditEndpoints = 0xb3, Account;
+    /// Markers for the teams that created an application, by (account, application, team).
+    ApplicationCreators = 0xb4, Account;
 }
 
 /// Builds a key component by component.

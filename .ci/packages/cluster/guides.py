@@ -42,14 +42,16 @@ def check_rendering(cluster: Cluster) -> None:
         "baseUrl=kedge.example.com": "baseUrl",
         "userId=0": "userId",
         "enabled=false": "parent chart",
+        "serviceType=LoadBalancer": "plain HTTP",
+        "ingressHost=a.example": "plain HTTP",
     }.items():
         assert message in cluster.attempt(f"helm template {CHART} --set '{value}'").stderr, value
     cluster.run(f"helm lint --strict {CHART} --values {VALUES}")
     for values in (
         "tlsSecret=tls userId=1000680000 serviceAccount=own caConfigMap=ca caKey=bundle serviceType=NodePort",
         "openshift=true ingressHost=a.example ingressClass=c ingressTlsSecret=tls priorityClassName=high",
-        "replicas=0 maintenance=true manualScaling=true ingressHost=a.example tlsSecret=tls",
-        "baseUrl=https://b.example ingressHost=a.example serviceAccount=own serviceAccountExists=true",
+        "replicas=0 maintenance=true manualScaling=true ingressHost=a.example tlsSecret=tls allowHttp=true",
+        "baseUrl=https://b.example ingressHost=a.example serviceAccount=own serviceAccountExists=true allowHttp=true",
     ):
         flags = " ".join(f"--set {value}" for value in values.split())
         objects = "kubectl create --dry-run=client -f - -o 'jsonpath={@}{\"\\n\"}' | sort"

@@ -4,6 +4,7 @@ imagePullSecrets: [{name: registry-login}]
 annotations: {example.com/owner: security}
 podLabels: {example.com/audited: "true"}
 serviceType: NodePort
+allowHttp: true
 serviceAnnotations: {example.com/internal: "true"}
 ingressAnnotations: {example.com/internal: "true"}
 priorityClassName: high

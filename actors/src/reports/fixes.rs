@@ -234,6 +234,14 @@ fn source_histories(current: &[&Source], all: &[Source]) -> Vec<(String, Vec<Tag
     histories
 }
 
+/// Returns true if the caller may see all builds of a history.
+fn is_visible(builds: &[TagImage], order: &ReportContext) -> bool {
+    let (Some(images), Some(sources)) = (&order.visible.images, &order.visible.sources) else {
+        return true;
+    };
+    !builds.is_empty() && builds.iter().all(|(_, it)| images.contains(it) || sources.contains(it))
+}
+
 pub(super) async fn write(
     (estate, shared, order): (&Estate, &Shared, &ReportContext),
     selected: &Images,
@@ -265,7 +273,7 @@ pub(super) async fn write(
             let (name, uploads) = std::mem::take(&mut series[place - tags.len()]);
             (name, vec![(uploads, 0)])
         };
-        for (images, missing) in histories {
+        for (images, missing) in histories.into_iter().filter(|(it, _)| is_visible(it, order)) {
             count += images.len();
             waiting.push((name.clone(), images, missing));
         }

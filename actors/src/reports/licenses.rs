@@ -129,7 +129,7 @@ pub(super) async fn write(
         let (mut after, mut missing_sources) = (None, 0_u64);
         let indexed = loop {
             let (page, missing) = estate
-                .packages(&order.account, filter.clone(), include_sources, after, PAGE)
+                .packages_in(&order.account, filter.clone(), order.visible.clone(), after, PAGE)
                 .await?;
             missing_sources = missing_sources.max(missing);
             for package in page.items {

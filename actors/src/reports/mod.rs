@@ -28,6 +28,7 @@ pub use words::schedule_in_words;
 
 use crate::checks::evaluator::Evaluator;
 use crate::checks::matcher::Matcher;
+use crate::estate::PackageScope;
 use crate::estate::finding_list::{AssetFilter, FindingFilter, FindingQuery};
 use crate::estate::{Estate, ReportImage};
 use crate::limits::{REPORT_PIECES_WAITING, REPORT_QUEUE_TIMEOUT, REPORTS_AT_ONCE};
@@ -101,6 +102,8 @@ struct ReportContext {
     data: Option<Arc<Dataset>>,
     /// The caller may not see sources and uploaded SBOMs.
     images_only: bool,
+    /// The assets of any age that the caller may see.
+    visible: PackageScope,
     /// The report of licenses has a row for each declared name.
     lists_declared: bool,
 }
@@ -284,12 +287,14 @@ impl Reports {
             now,
             data,
             images_only,
+            visible: self.visible_assets(&request).await?,
             lists_declared,
         };
         let mut not_added = request.not_added.clone();
         let ReportFilters { running, images, teams, .. } = &order.choice;
         let includes_no_team = teams.is_empty() || teams.iter().any(|team| team == NO_TEAM);
-        not_added.retain(|it| *running && includes_no_team && it.fits(images));
+        let is_limited = request.assets.visible_teams.is_some();
+        not_added.retain(|it| *running && includes_no_team && !is_limited && it.fits(images));
         let mut all = self.images(&order, &request).await?;
         all.extend(self.sources(&order, &request).await?);
         let images = Images {

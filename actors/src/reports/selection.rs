@@ -2,6 +2,7 @@
 
 use super::{ReportContext, ReportRequest, Reports, Source};
 use crate::checks::evaluator::action;
+use crate::estate::PackageScope;
 use crate::estate::ReportImage;
 use crate::estate::finding_list::AssetFilter;
 use crate::runtime::fault::Fault;
@@ -46,7 +47,27 @@ impl Reports {
             let own: HashSet<Digest> = own.iter().map(|asset| asset.digest).collect();
             images.retain(|image| own.contains(&image.digest));
         }
+        if let Some(visible) = &order.visible.images {
+            images.retain(|image| visible.contains(&image.digest));
+        }
         Ok(images.into_iter().map(Arc::new).collect())
+    }
+
+    pub(super) async fn visible_assets(
+        &self,
+        request: &ReportRequest,
+    ) -> Result<PackageScope, Fault> {
+        let Some(teams) = request.assets.visible_teams.clone() else {
+            let sources = request.assets.images_only.then(HashSet::new);
+            return Ok(PackageScope { images: None, sources });
+        };
+
+        let filter = AssetFilter { teams, include_older: true, ..request.assets.clone() };
+        let own = self.estate.report_assets(&request.account, filter).await?;
+        let digests = |is_image: bool| {
+            Some(own.iter().filter(|it| it.is_image() == is_image).map(|it| it.digest).collect())
+        };
+        Ok(PackageScope { images: digests(true), sources: digests(false) })
     }
 
     /// Adds the images that are in use although their tags have moved.

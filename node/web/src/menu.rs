@@ -44,7 +44,7 @@ const FINDINGS: &[Link] = &[
 const ASSETS: &[Link] = &[
     link("Images", "/images", Team("listImages")),
     link("Sources", "/sources", Team("listSources")),
-    link("Applications", "/applications", Account("getApplication")),
+    link("Applications", "/applications", Team("getApplication")),
     link("Archive", "/archive", Account("listArchives")),
 ];
 const POLICIES: &[Link] = &[
@@ -103,7 +103,7 @@ static SECTIONS: [Section; 8] = [
         groups: &[("", POLICIES)],
         ..section(link("Policies", "/policies", Team("listPolicies")), "shield")
     },
-    section(link("Reports", "/reports", Account("viewReports")), "doc"),
+    section(link("Reports", "/reports", Team("viewReports")), "doc"),
     SETTINGS,
 ];
 

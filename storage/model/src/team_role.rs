@@ -15,7 +15,7 @@ use kedge_artifact::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
 /// The permissions that a role can have within a team. Its other permissions do not apply.
-pub const TEAM_PERMISSIONS: [Permission; 19] = [
+pub const TEAM_PERMISSIONS: [Permission; 25] = [
     Permission::ListImages,
     Permission::GetImage,
     Permission::GetImageEvaluation,
@@ -35,7 +35,23 @@ pub const TEAM_PERMISSIONS: [Permission; 19] = [
     Permission::ListAlerts,
     Permission::GetAlert,
     Permission::UpdateAlert,
+    Permission::ImportSource,
+    Permission::GetApplication,
+    Permission::CreateApplication,
+    Permission::UpdateApplication,
+    Permission::DeleteApplication,
+    Permission::ViewReports,
 ];
+
+/// The first cluster version with the permissions of [`is_for_own_work`].
+pub const OWN_WORK_LEVEL: u32 = 28;
+
+/// Returns true if a role in a team can propose the commands that need this permission in the account.
+/// The state does not know the teams of assets, so the proposer checks them.
+#[must_use]
+pub fn is_for_own_work(permission: Permission) -> bool {
+    TEAM_PERMISSIONS[team_permissions(OWN_WORK_LEVEL - 1).len()..].contains(&permission)
+}
 
 /// The first cluster version with the first 18 of [`TEAM_PERMISSIONS`]. Earlier versions have the first 12.
 pub const DEVELOPER_LEVEL: u32 = 19;
@@ -47,6 +63,8 @@ pub fn team_permissions(level: u32) -> &'static [Permission] {
         &TEAM_PERMISSIONS[..12]
     } else if level < crate::alert::SERIES_LEVEL {
         &TEAM_PERMISSIONS[..18]
+    } else if level < OWN_WORK_LEVEL {
+        &TEAM_PERMISSIONS[..19]
     } else {
         &TEAM_PERMISSIONS
     }

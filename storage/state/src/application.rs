@@ -3,7 +3,7 @@
 use crate::apply::{Result, Work, reject};
 use crate::row::{self, Row, StateError, rows};
 use crate::usage::released_indexes;
-use crate::{image, source, tag};
+use crate::{image, source, tag, team_role};
 use kedge_artifact::digest::Digest;
 use kedge_model::application::{Answer, Application, Artifact, Association, Change, Version};
 use kedge_model::image::Image;
@@ -16,6 +16,7 @@ use kedge_model::message::{self, Message};
 use kedge_model::permission::Permission;
 use kedge_model::rejection::RejectionCode;
 use kedge_model::source::Source;
+use kedge_model::team_role::OWN_WORK_LEVEL;
 use kedge_model::tokens::AccountName;
 use kedge_model::uuid;
 use kedge_storage::keyspaces::{Key, Keyspace};
@@ -39,6 +40,10 @@ pub(crate) fn parts_of(account: &AccountName, application: &str) -> Key {
     Key::new(Keyspace::ApplicationArtifacts).text(&account.0).text(application)
 }
 
+fn creators_of(account: &AccountName, application: &str) -> Key {
+    Key::new(Keyspace::ApplicationCreators).text(&account.0).text(application)
+}
+
 type Read<T> = std::result::Result<T, StateError>;
 
 pub fn list(view: &dyn View, account: &AccountName) -> Read<Vec<Application>> {
@@ -52,6 +57,12 @@ pub fn versions(view: &dyn View, account: &AccountName, application: &str) -> Re
 pub fn artifacts(view: &dyn View, version: &Version) -> Read<Vec<Association>> {
     let Version { account, application, id, .. } = version;
     row::all(view, &parts_of(account, application).text(id))
+}
+
+/// Returns true if a user who was limited to this team, perhaps among others, created the application.
+pub fn is_created_by(view: &dyn View, application: &Application, team: &str) -> Read<bool> {
+    let marker = creators_of(&application.account, &application.id).text(team);
+    Ok(view.get(&marker.build())?.is_some())
 }
 
 /// The current target of an artifact.
@@ -98,6 +109,11 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
     match change {
         Change::Create { account, name, description } => {
             let id = uuid::of(work.fresh(), work.at());
+            let teams = team_role::allow(work, account, Permission::CreateApplication)?;
+            for team in teams.unwrap_or_default() {
+                row::mark(&mut work.txn, creators_of(account, &id).text(&team))?;
+            }
+
             let (now, account) = (work.at(), account.clone());
             let (name, description) = (name.trim().to_owned(), description.clone());
             let made =
@@ -113,6 +129,7 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
             existing(work, account, id)?;
             delete_all(work, &parts_of(account, id))?;
             delete_all(work, &versions_of(account, id))?;
+            delete_all(work, &creators_of(account, id))?;
             delete_all(work, &crate::build::ends_of_support(account, id))?;
             delete_all(work, &released_indexes(account, id))?;
             row::delete(&mut work.txn, all(account).text(id))?;
@@ -275,7 +292,9 @@ fn compose(
         );
     }
     let Version { account, application, id, .. } = &version;
-    if !remove.is_empty() {
+    if !remove.is_empty() && work.knows(OWN_WORK_LEVEL) {
+        team_role::allow(work, account, Permission::DeleteApplication)?;
+    } else if !remove.is_empty() {
         work.allow(account, Permission::DeleteApplication)?;
     }
     let prefix = parts_of(account, application).text(id);

@@ -13,6 +13,9 @@ use kedge_api::routes::{Access, Method, Route};
 use kedge_artifact::digest::Digest;
 use kedge_artifact::text::wildcard;
 use kedge_model::permission::Permission;
+use kedge_model::rejection::{Rejection, RejectionCode};
+use kedge_model::source::SourceName;
+use kedge_model::team::TeamRule;
 use kedge_model::tokens::AccountName;
 use kedge_state::{image, team, team_role};
 use std::collections::HashSet;
@@ -27,6 +30,9 @@ const READS: &[&str] = &[
     "/kedge/v1/findings",
     "/kedge/v1/images",
     "/kedge/v1/packages",
+    "/kedge/v1/report-templates",
+    "/kedge/v1/report-templates/{template}/report",
+    "/kedge/v1/reports",
     "/kedge/v1/summary",
     "/kedge/v1/teams",
     "/kedge/v1/triage-settings",
@@ -35,6 +41,7 @@ const READS: &[&str] = &[
     "/kedge/v1/waivers",
     "/kedge/v1/waivers/{waiver}",
     "/kedge/v1/workloads",
+    "/v2/applications",
     "/v2/policies",
     "/v2/policies/{policy_id}",
     "/v2/sources",
@@ -80,6 +87,21 @@ const READS: &[&str] = &[
     "/v2/sources/{source_id}/sbom/spdx-json",
     "/v2/sources/{source_id}/vuln",
     "/v2/sources/{source_id}/vuln/{vuln_type}",
+    // These find their application with `find_application`.
+    "/kedge/v1/applications/{application}/versions/{version}/artifacts",
+    "/kedge/v1/applications/{application}/versions/{version}/export",
+    "/kedge/v1/applications/{application}/versions/{version}/findings",
+    "/kedge/v1/applications/{application}/versions/{version}/packages",
+    "/kedge/v1/applications/{application}/versions/{version}/sbom",
+    "/kedge/v1/applications/{application}/versions/{version}/support",
+    "/kedge/v1/applications/{application}/versions/{version}/verdict",
+    "/kedge/v1/applications/{application}/versions/{version}/vex",
+    "/v2/applications/{application_id}",
+    "/v2/applications/{application_id}/versions",
+    "/v2/applications/{application_id}/versions/{application_version_id}",
+    "/v2/applications/{application_id}/versions/{application_version_id}/artifacts",
+    "/v2/applications/{application_id}/versions/{application_version_id}/sboms/native-json",
+    "/v2/applications/{application_id}/versions/{application_version_id}/vulnerabilities",
 ];
 
 const WRITES: &[(Method, &str)] = &[
@@ -96,6 +118,21 @@ const WRITES: &[(Method, &str)] = &[
     (Method::Post, "/kedge/v1/waivers/{waiver}/renew"),
     (Method::Post, "/kedge/v1/waivers/{waiver}/review"),
     (Method::Post, "/v2/images"),
+    (Method::Post, "/kedge/v1/imports/sources"),
+    (Method::Post, "/v2/applications"),
+    // These find their application with `find_application`.
+    (Method::Post, "/kedge/v1/applications/{application}/versions/{version}/artifacts"),
+    (Method::Put, "/kedge/v1/applications/{application}/versions/{version}/support"),
+    (Method::Put, "/v2/applications/{application_id}"),
+    (Method::Delete, "/v2/applications/{application_id}"),
+    (Method::Post, "/v2/applications/{application_id}/versions"),
+    (Method::Put, "/v2/applications/{application_id}/versions/{application_version_id}"),
+    (Method::Delete, "/v2/applications/{application_id}/versions/{application_version_id}"),
+    (Method::Post, "/v2/applications/{application_id}/versions/{application_version_id}/artifacts"),
+    (
+        Method::Delete,
+        "/v2/applications/{application_id}/versions/{application_version_id}/artifacts/{association_id}",
+    ),
 ];
 
 /// Returns the permission of a route that accepts roles limited to teams.
@@ -142,6 +179,19 @@ impl Context {
         if teams.is_empty() { Err(refusal) } else { Ok(Some(teams)) }
     }
 
+    /// Like [`Self::team_limit`], for the teams in which the caller also has the route's permission.
+    pub(crate) fn request_limit(
+        &self,
+        caller: &Identity,
+        permission: Permission,
+    ) -> Result<TeamLimit, AppError> {
+        let limit = self.team_limit(caller, permission)?;
+        match caller.team_route.filter(|other| *other != permission) {
+            Some(other) => Ok(intersect(limit, self.team_limit(caller, other)?)),
+            None => Ok(limit),
+        }
+    }
+
     /// Returns true if the caller has `permission`, and that of the route, for an asset of the
     /// account. `id` is an image's own digest or the UUID of a source.
     pub(crate) async fn is_visible(
@@ -150,11 +200,7 @@ impl Context {
         permission: Permission,
         id: &(dyn ToString + Sync),
     ) -> Result<bool, AppError> {
-        let mut limit = self.team_limit(caller, permission)?;
-        if let Some(other) = caller.team_route.filter(|other| *other != permission) {
-            limit = intersect(limit, self.team_limit(caller, other)?);
-        }
-        let Some(teams) = limit else { return Ok(true) };
+        let Some(teams) = self.request_limit(caller, permission)? else { return Ok(true) };
         let account = &caller.account;
         let own = self.team_assets(account, teams.clone()).await?;
         let filter = AssetFilter { ids: vec![id.to_string()], ..own };
@@ -200,12 +246,48 @@ impl Context {
         }
 
         let path = repository.split_once('/').map_or(repository, |(_, path)| path);
+        self.owns_name(account, &teams, [repository, path])
+    }
+
+    /// Returns true if the first rule that matches one of these names alone is for one of the teams.
+    fn owns_name(
+        &self,
+        account: &AccountName,
+        teams: &[String],
+        names: [&str; 2],
+    ) -> Result<bool, AppError> {
         let rules = self.handle().read(|view| team::rules(view, account))?.rules;
-        let by_name = rules.iter().filter(|rule| rule.label.is_empty() && !rule.needs_workload());
-        let mut matching = by_name.filter(|rule| {
-            [repository, path].iter().any(|name| wildcard(&rule.repository.to_lowercase(), name))
-        });
-        Ok(matching.next().is_some_and(|rule| teams.contains(&rule.team)))
+        let mut by_name =
+            rules.iter().filter(|rule| rule.label.is_empty() && !rule.needs_workload());
+
+        let matches = |rule: &&TeamRule| {
+            names.iter().any(|name| wildcard(&rule.repository.to_lowercase(), &name.to_lowercase()))
+        };
+        Ok(by_name.find(matches).is_some_and(|rule| teams.contains(&rule.team)))
+    }
+
+    /// Requires the permission to upload a source or SBOM with this name. These have no labels and do
+    /// not run, so the name alone decides their team.
+    pub(crate) fn allow_source(
+        &self,
+        caller: &Identity,
+        name: &SourceName,
+    ) -> Result<(), AppError> {
+        let Some(teams) = self.team_limit(caller, Permission::ImportSource)? else { return Ok(()) };
+
+        let path = &name.repository;
+        let full =
+            if name.is_repository() { format!("{}/{path}", name.host) } else { path.clone() };
+        let without_host = full.split_once('/').filter(|_| name.is_repository());
+        if self.owns_name(&caller.account, &teams, [&full, without_host.map_or(path, |it| it.1)])? {
+            return Ok(());
+        }
+
+        let text = format!(
+            "{full} does not belong to your teams; use a name that a team rule gives to them, or ask \
+             an administrator to add such a rule"
+        );
+        Err(Rejection::new(RejectionCode::Forbidden, text).into())
     }
 
     /// Returns the digests of all images of the teams, including older images.

@@ -152,7 +152,7 @@ fn start_sbom_upload(
     caller: &Identity,
     subject: Subject,
 ) -> Result<DocumentUpload, AppError> {
-    cx.allow(caller, subject.permission())?;
+    cx.team_limit(caller, subject.permission())?;
     Ok(document::document_upload(cx, Kind::Sbom))
 }
 

@@ -9,6 +9,7 @@ mod export;
 pub(super) mod kedge;
 mod platforms;
 mod results;
+mod teams;
 mod vulnerability_report;
 
 use crate::Context;
@@ -29,6 +30,7 @@ use kedge_model::rejection::{Rejection, RejectionCode};
 use kedge_state::application::{self as state, ArtifactTarget};
 use kedge_state::image;
 use kedge_state::row::StateError;
+use teams::OwnTeams;
 
 /// An artifact of a version, and the image or source that it currently resolves to.
 #[derive(Debug, Clone)]
@@ -128,25 +130,30 @@ fn list_versions(cx: &Context, application: &Application) -> Result<Vec<Version>
     Ok(all)
 }
 
-/// Finds an application by ID or, failing that, by name.
-fn find_application(cx: &Context, caller: &Identity, name: &str) -> Result<Application, AppError> {
-    cx.allow(caller, Permission::GetApplication)?;
+/// Finds an application by ID or, failing that, by name. That of another team is reported as missing.
+async fn find_application(
+    cx: &Context,
+    caller: &Identity,
+    name: &str,
+) -> Result<Application, AppError> {
     let all = cx.handle().read(|view| state::list(view, &caller.account))?;
     let by_id = all.iter().position(|candidate| candidate.id == name);
     let found = by_id.or_else(|| all.iter().position(|candidate| candidate.name == name));
-    let application = found.and_then(|index| all.into_iter().nth(index));
-    application.ok_or_else(|| not_found("application"))
+    let found = Vec::from_iter(found.and_then(|index| all.into_iter().nth(index)));
+
+    let mut permitted = teams::permitted(cx, caller, Permission::GetApplication, found).await?;
+    permitted.pop().ok_or_else(|| not_found("application"))
 }
 
 /// Finds a version by ID or, failing that, by name. If neither matches, `latest` selects the newest
 /// version.
-fn find_version(
+async fn find_version(
     cx: &Context,
     caller: &Identity,
     application: &str,
     version: &str,
 ) -> Result<(Application, Version), AppError> {
-    let application = find_application(cx, caller, application)?;
+    let application = find_application(cx, caller, application).await?;
     let versions = list_versions(cx, &application)?;
     let by_id = versions.iter().position(|candidate| candidate.id == version);
     let found = by_id.or_else(|| versions.iter().position(|candidate| candidate.name == version));
@@ -182,9 +189,15 @@ async fn update_members(
     add: &[ArtifactName],
     remove: Vec<String>,
 ) -> Result<Composition, AppError> {
-    let (application, version) = find_version(cx, caller, application, version)?;
-    let artifacts: Vec<_> =
-        add.iter().map(|name| find_artifact(cx, &version, name)).collect::<Result<_, _>>()?;
+    let (application, version) = find_version(cx, caller, application, version).await?;
+    if !remove.is_empty() {
+        teams::allow(cx, caller, Permission::DeleteApplication, &application).await?;
+    }
+
+    let own = OwnTeams::of(cx, caller, Permission::GetApplication).await?;
+    let find = |name| find_artifact(cx, &version, name, own.as_ref());
+    let artifacts: Vec<_> = add.iter().map(find).collect::<Result<_, _>>()?;
+
     let Version { account, application: application_id, id, .. } = version;
     let change = Change::Compose {
         account,
@@ -204,16 +217,17 @@ async fn update_members(
     Ok(composition)
 }
 
-/// Parses `name` and checks that the artifact exists in the version's account.
+/// Parses `name` and checks that the artifact exists in the version's account, and belongs to `own`.
 fn find_artifact(
     cx: &Context,
     version: &Version,
     name: &ArtifactName,
+    own: Option<&OwnTeams>,
 ) -> Result<Artifact, AppError> {
     let invalid = |subject: &str, text: String| AppError::invalid(format!("{subject}: {text}"));
     let artifact = match name {
         ArtifactName::Image(text) if !text.contains("sha256:") && text.contains(':') => {
-            let tag = find_artifact(cx, version, &ArtifactName::Tag(text.clone()))?;
+            let tag = find_artifact(cx, version, &ArtifactName::Tag(text.clone()), own)?;
             let target =
                 cx.handle().read(|view| state::resolve_artifact(view, &version.account, &tag))?;
             let ArtifactTarget::Image(image) = target else { return Err(tag_not_found(text)) };
@@ -235,7 +249,11 @@ fn find_artifact(
         }
         ArtifactName::Source(id) => Artifact::Source(id.clone()),
     };
-    match cx.handle().read(|view| state::resolve_artifact(view, &version.account, &artifact))? {
+
+    let target =
+        cx.handle().read(|view| state::resolve_artifact(view, &version.account, &artifact))?;
+    let is_foreign = own.is_some_and(|own| own.have(&target) == Some(false));
+    match if is_foreign { ArtifactTarget::Missing } else { target } {
         ArtifactTarget::Missing => Err(match name {
             ArtifactName::Image(name) => not_found(&format!("image {name}")),
             ArtifactName::Tag(name) => tag_not_found(name),
@@ -273,13 +291,13 @@ fn image_artifact(
     Ok(Artifact::NamedImage { digest, names })
 }
 
-fn load_composition(
+async fn load_composition(
     cx: &Context,
     caller: &Identity,
     application: &str,
     version: &str,
 ) -> Result<Composition, AppError> {
-    let (application, version) = find_version(cx, caller, application, version)?;
+    let (application, version) = find_version(cx, caller, application, version).await?;
     resolve_members(cx, application, version)
 }
 

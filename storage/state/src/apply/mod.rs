@@ -23,6 +23,7 @@ use kedge_model::job::{JobKind, Task};
 use kedge_model::message::{self, Message};
 use kedge_model::permission::Permission;
 use kedge_model::rejection::{Rejection, RejectionCode};
+use kedge_model::team_role::{OWN_WORK_LEVEL, is_for_own_work};
 use kedge_model::tokens::{AccountName, Caller, JobId, NodeId};
 use kedge_storage::keyspaces::Keyspace;
 use kedge_storage::kv::{Batch, KvError, Txn, View};
@@ -144,6 +145,11 @@ impl Work<'_, '_> {
             Needs::ItselfOr(node, _) if is_node => self.only(node),
             Needs::ItselfOr(_, permission) | Needs::System(permission) => {
                 self.allow(AccountName::admin(), permission)
+            }
+            Needs::Account(account, permission)
+                if self.knows(OWN_WORK_LEVEL) && is_for_own_work(permission) =>
+            {
+                crate::team_role::allow(self, account, permission).map(drop)
             }
             Needs::Account(account, permission) => self.allow(account, permission),
             Needs::Row => Ok(()),

@@ -26,6 +26,7 @@ use kedge_artifact::digest::Digest;
 use kedge_artifact::image::Platform;
 use kedge_model::command::PutVex;
 use kedge_model::import::Subject;
+use kedge_model::permission::Permission;
 use kedge_model::waiver::WaiverId;
 use serde::de::DeserializeOwned;
 
@@ -172,6 +173,10 @@ async fn import_source(
         }
     }
     let new = new_source(metadata.ok_or_else(|| missing_part("request"))?)?;
+    cx.allow_source(caller, &new.name)?;
+    if vex.is_some() {
+        cx.allow(caller, Permission::CreateVulnAnnotation)?;
+    }
     if !has_sbom {
         return Err(missing_part("sbom"));
     }

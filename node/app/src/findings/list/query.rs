@@ -86,6 +86,11 @@ impl Reader {
             && cx.system().estate().image_count(&self.account) > EXACT_IMAGES_MAX
     }
 
+    /// Returns true if the reader may see the applications of all teams.
+    pub(super) fn sees_all_applications(&self, cx: &Context) -> bool {
+        self.caller.as_ref().is_none_or(|it| cx.allow(it, Permission::GetApplication).is_ok())
+    }
+
     /// Requires a permission for all assets that the reader may see.
     pub(super) fn allow(&self, cx: &Context, permission: Permission) -> Result<(), AppError> {
         let Some(caller) = &self.caller else { return Ok(()) };

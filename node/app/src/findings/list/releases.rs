@@ -6,7 +6,6 @@ use crate::error::AppError;
 use kedge_actors::estate::finding_list::{FindingQuery, Grouping, State};
 use kedge_actors::usage::{SupportedRelease, supported_releases};
 use kedge_api::kedge::finding_list::{AFFECTED_RELEASES_MAX, AffectedRelease, AffectedReleases};
-use kedge_model::permission::Permission;
 use std::collections::{BTreeSet, HashSet};
 
 /// Returns `None` unless the query asks for rows of a search by vulnerability, and the reader may
@@ -17,7 +16,7 @@ pub(super) async fn affected(
     query: &FindingQuery,
 ) -> Result<Option<AffectedReleases>, AppError> {
     let is_search = !query.findings.vulnerabilities.is_empty() && query.limit > 0;
-    if !is_search || reader.allow(cx, Permission::GetApplication).is_err() {
+    if !is_search || !reader.sees_all_applications(cx) {
         return Ok(None);
     }
 

@@ -4,7 +4,7 @@ use super::find_artifact;
 use super::platforms::with_added_platforms;
 use super::{
     ArtifactName, Composition, find_application, find_version, list_versions, load_composition,
-    put_application, put_version, results, update_members, vulnerability_report,
+    put_application, put_version, results, teams, update_members, vulnerability_report,
 };
 use crate::Context;
 use crate::assets::images::anchore::analysis_status;
@@ -21,6 +21,7 @@ use kedge_api::anchore::applications::{
 };
 use kedge_model::application::{Application, Association, Change, Version};
 use kedge_model::image::Image;
+use kedge_model::permission::Permission;
 use kedge_state::application::{self as state, ArtifactTarget};
 
 pub(crate) fn handlers() -> Handlers<Operations> {
@@ -70,7 +71,8 @@ async fn get_applications(
 ) -> Result<Vec<api::Application>, AppError> {
     let api::ApplicationsQuery { include_versions } = query;
     let with_versions = include_versions.unwrap_or(false);
-    let mut applications = cx.handle().read(|view| state::list(view, &caller.account))?;
+    let all = cx.handle().read(|view| state::list(view, &caller.account))?;
+    let mut applications = teams::permitted(cx, caller, Permission::GetApplication, all).await?;
     applications.sort_by(|a, b| a.name.cmp(&b.name));
     let to_api = |application: Application| {
         let versions = with_versions.then(|| list_versions(cx, &application)).transpose()?;
@@ -101,7 +103,7 @@ async fn get_application(
 ) -> Result<api::Application, AppError> {
     let api::ApplicationsQuery { include_versions } = query;
     let with_versions = include_versions.unwrap_or(false);
-    let application = find_application(cx, caller, &id)?;
+    let application = find_application(cx, caller, &id).await?;
     let versions = with_versions.then(|| list_versions(cx, &application)).transpose()?;
     Ok(application_to_api(application, versions))
 }
@@ -112,7 +114,7 @@ async fn update_application(
     UpdateApplication { application_id: id, body }: UpdateApplication,
 ) -> Result<api::Application, AppError> {
     let api::ApplicationRequest { name, description } = body;
-    let current = find_application(cx, caller, &id)?;
+    let current = find_application(cx, caller, &id).await?;
     let change = Change::Update {
         account: current.account,
         id: current.id,
@@ -127,7 +129,7 @@ async fn delete_application(
     caller: &Identity,
     DeleteApplication { application_id: id }: DeleteApplication,
 ) -> Result<(), AppError> {
-    let Application { account, id, .. } = find_application(cx, caller, &id)?;
+    let Application { account, id, .. } = find_application(cx, caller, &id).await?;
     cx.change(caller.caller(), Change::Delete { account, id }).await?;
     Ok(())
 }
@@ -137,7 +139,7 @@ async fn get_application_versions(
     caller: &Identity,
     GetApplicationVersions { application_id: id }: GetApplicationVersions,
 ) -> Result<Vec<api::ApplicationVersion>, AppError> {
-    let application = find_application(cx, caller, &id)?;
+    let application = find_application(cx, caller, &id).await?;
     Ok(list_versions(cx, &application)?.into_iter().map(version_to_api).collect())
 }
 
@@ -147,7 +149,7 @@ async fn add_application_version(
     AddApplicationVersion { application_id: id, body }: AddApplicationVersion,
 ) -> Result<api::ApplicationVersion, AppError> {
     let api::ApplicationVersionRequest { version_name } = body;
-    let Application { account, id, .. } = find_application(cx, caller, &id)?;
+    let Application { account, id, .. } = find_application(cx, caller, &id).await?;
     let change = Change::CreateVersion { account, application: id, name: version_name };
     put_version(cx, caller, change).await.map(version_to_api)
 }
@@ -160,7 +162,7 @@ async fn get_application_version(
         application_version_id: name,
     }: GetApplicationVersion,
 ) -> Result<api::ApplicationVersion, AppError> {
-    let (_, version) = find_version(cx, caller, &id, &name)?;
+    let (_, version) = find_version(cx, caller, &id, &name).await?;
     Ok(version_to_api(version))
 }
 
@@ -174,7 +176,8 @@ async fn update_application_version(
     }: UpdateApplicationVersion,
 ) -> Result<api::ApplicationVersion, AppError> {
     let api::ApplicationVersionRequest { version_name } = body;
-    let (_, Version { account, application, id, .. }) = find_version(cx, caller, &id, &name)?;
+    let (_, Version { account, application, id, .. }) =
+        find_version(cx, caller, &id, &name).await?;
     let change = Change::RenameVersion { account, application, id, name: version_name };
     put_version(cx, caller, change).await.map(version_to_api)
 }
@@ -187,7 +190,8 @@ async fn delete_application_version(
         application_version_id: name,
     }: DeleteApplicationVersion,
 ) -> Result<(), AppError> {
-    let (_, Version { account, application, id, .. }) = find_version(cx, caller, &id, &name)?;
+    let (_, Version { account, application, id, .. }) =
+        find_version(cx, caller, &id, &name).await?;
     cx.change(caller.caller(), Change::DeleteVersion { account, application, id }).await?;
     Ok(())
 }
@@ -239,7 +243,7 @@ async fn list_artifacts(
     ListArtifacts { application_id: id, application_version_id: name, query }: ListArtifacts,
 ) -> Result<api::ArtifactListResponse, AppError> {
     let types = ArtifactTypes::parse(&query)?;
-    let composition = load_composition(cx, caller, &id, &name)?;
+    let composition = load_composition(cx, caller, &id, &name).await?;
     let mut response = api::ArtifactListResponse::default();
     for member in &composition.members {
         let artifact_association_metadata = association_to_api(&member.association);
@@ -287,7 +291,7 @@ async fn add_artifact_to_application_version(
     let artifact = parse_artifact_name(&body)?;
     let add = std::slice::from_ref(&artifact);
     let composition = update_members(cx, caller, &id, &name, add, Vec::new()).await?;
-    let added = find_artifact(cx, &composition.version, &artifact)?.id();
+    let added = find_artifact(cx, &composition.version, &artifact, None)?.id();
     let member = composition.members.iter().find(|member| member.association.id == added);
     let member = member.ok_or_else(|| {
         AppError::Malformed("no artifact was added to the application version".to_owned())
@@ -325,7 +329,7 @@ async fn get_application_version_sbom(
     }: GetApplicationVersionSbom,
 ) -> Result<Serialized<api::ApplicationVersionSbom>, AppError> {
     let types = ArtifactTypes::parse(&query)?;
-    let composition = load_composition(cx, caller, &id, &name)?;
+    let composition = load_composition(cx, caller, &id, &name).await?;
     let composition = with_added_platforms(cx, composition).await?;
     let sboms = results::load_sboms(cx, &composition).await?;
     let created_at = cx.system().now();
@@ -362,7 +366,7 @@ async fn get_application_version_vulnerabilities(
     }: GetApplicationVersionVulnerabilities,
 ) -> Result<Serialized<api::ApplicationVersionVulnerabilityReport>, AppError> {
     let api::VersionVulnerabilitiesQuery { will_not_fix } = query;
-    let composition = load_composition(cx, caller, &id, &name)?;
+    let composition = load_composition(cx, caller, &id, &name).await?;
     let composition = with_added_platforms(cx, composition).await?;
     let findings = results::load_findings(cx, composition).await?;
     let include_wont_fix = will_not_fix.unwrap_or(false);

@@ -1,7 +1,7 @@
 //! Exports an application version's SBOM, the VEX document that applies to it, and its notices.
 
 use super::platforms::with_added_platforms;
-use super::{Composition, Member, load_composition, results};
+use super::{Composition, Member, load_composition, results, teams};
 use crate::error::AppError;
 use crate::handler::Response;
 use crate::identity::Identity;
@@ -36,7 +36,7 @@ pub(super) async fn get_version_sbom(
 ) -> Result<Response, AppError> {
     let VersionSbomQuery { format } = query;
     let format = parse_format(format.as_deref().unwrap_or("kedge-json"))?;
-    let composition = load_composition(cx, caller, &application, &version)?;
+    let composition = load_composition(cx, caller, &application, &version).await?;
     let composition = with_added_platforms(cx, composition).await?;
 
     let merged = results::merge_sboms(cx, &composition).await?;
@@ -50,8 +50,8 @@ pub(super) async fn get_version_vex(
     caller: &Identity,
     GetVersionVex { application, version, query }: GetVersionVex,
 ) -> Result<Response, AppError> {
-    cx.allow(caller, Permission::ListVulnAnnotations)?;
-    let composition = load_composition(cx, caller, &application, &version)?;
+    let composition = load_composition(cx, caller, &application, &version).await?;
+    teams::allow(cx, caller, Permission::ListVulnAnnotations, &composition.application).await?;
     let composition = with_added_platforms(cx, composition).await?;
 
     let bytes = write_vex(cx, caller, &composition, query).await?;
@@ -63,10 +63,10 @@ pub(super) async fn export_version(
     caller: &Identity,
     ExportVersion { application, version, query }: ExportVersion,
 ) -> Result<Response, AppError> {
-    cx.allow(caller, Permission::ListVulnAnnotations)?;
     let VersionExportQuery { format, internal, untriaged } = query;
     let format = parse_format(format.as_deref().unwrap_or("cyclonedx-json"))?;
-    let composition = load_composition(cx, caller, &application, &version)?;
+    let composition = load_composition(cx, caller, &application, &version).await?;
+    teams::allow(cx, caller, Permission::ListVulnAnnotations, &composition.application).await?;
     let composition = with_added_platforms(cx, composition).await?;
     check_complete(&composition)?;
 

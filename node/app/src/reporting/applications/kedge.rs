@@ -3,7 +3,8 @@
 use super::platforms::with_other_platforms;
 use super::results::{self, MemberVerdict, MergedFinding, VersionFindings};
 use super::{
-    ArtifactName, Composition, Member, export, find_version, load_composition, update_members,
+    ArtifactName, Composition, Member, export, find_version, load_composition, teams,
+    update_members,
 };
 use crate::Context;
 use crate::assets::images::anchore::analysis_status;
@@ -80,7 +81,7 @@ async fn get_version_composition(
     caller: &Identity,
     GetVersionComposition { application, version }: GetVersionComposition,
 ) -> Result<api::VersionComposition, AppError> {
-    Ok(composition_to_api(&load_composition(cx, caller, &application, &version)?))
+    Ok(composition_to_api(&load_composition(cx, caller, &application, &version).await?))
 }
 
 async fn compose_version(
@@ -107,7 +108,7 @@ async fn get_version_support(
     caller: &Identity,
     GetVersionSupport { application, version }: GetVersionSupport,
 ) -> Result<VersionSupport, AppError> {
-    let (_, version) = find_version(cx, caller, &application, &version)?;
+    let (_, version) = find_version(cx, caller, &application, &version).await?;
     let supported = cx.handle().read(|view| kedge_state::build::is_supported(view, &version))?;
     Ok(VersionSupport { supported })
 }
@@ -118,7 +119,7 @@ async fn put_version_support(
     PutVersionSupport { application, version, body }: PutVersionSupport,
 ) -> Result<VersionSupport, AppError> {
     let VersionSupport { supported } = body;
-    let (application, version) = find_version(cx, caller, &application, &version)?;
+    let (application, version) = find_version(cx, caller, &application, &version).await?;
 
     let change = Change::SetSupport {
         account: caller.account.clone(),
@@ -179,7 +180,7 @@ async fn get_version_findings(
     caller: &Identity,
     GetVersionFindings { application, version }: GetVersionFindings,
 ) -> Result<Serialized<api::VersionFindings>, AppError> {
-    let composition = load_composition(cx, caller, &application, &version)?;
+    let composition = load_composition(cx, caller, &application, &version).await?;
     let composition = with_other_platforms(cx, composition).await?;
 
     let ages = results::stale_feeds(cx, &composition).await?;
@@ -201,7 +202,7 @@ async fn get_version_packages(
     caller: &Identity,
     GetVersionPackages { application, version }: GetVersionPackages,
 ) -> Result<Serialized<api::VersionPackages>, AppError> {
-    let composition = load_composition(cx, caller, &application, &version)?;
+    let composition = load_composition(cx, caller, &application, &version).await?;
     let composition = with_other_platforms(cx, composition).await?;
 
     let mut merged = results::merge_sboms(cx, &composition).await?;
@@ -235,8 +236,8 @@ async fn get_version_verdict(
     GetVersionVerdict { application, version, query }: GetVersionVerdict,
 ) -> Result<api::VersionVerdict, AppError> {
     let api::VersionVerdictQuery { policy_id } = query;
-    cx.allow(caller, Permission::GetImageEvaluation)?;
-    let composition = load_composition(cx, caller, &application, &version)?;
+    let composition = load_composition(cx, caller, &application, &version).await?;
+    teams::allow(cx, caller, Permission::GetImageEvaluation, &composition.application).await?;
     let composition = with_other_platforms(cx, composition).await?;
 
     let policy_id = checks::resolve_policy_id(cx, caller, policy_id.as_deref()).await?;

@@ -3,6 +3,7 @@
 use super::download::{self, Window};
 use super::{not_found, open_report, open_result, schedule, view};
 use crate::Context;
+use crate::access::team_limits::intersect;
 use crate::error::AppError;
 use crate::findings::list::Reader;
 use crate::handler::{Handlers, Response};
@@ -53,12 +54,18 @@ async fn stream_report(
     format: Format,
     window: Window,
 ) -> Result<Response, AppError> {
-    cx.allow(caller, Permission::ViewReports)?;
-    let include_runtime_data = cx.allow(caller, Permission::ListRuntimeInventories).is_ok();
+    // The permission in the account covers all assets, also without that to list images.
+    let teams = cx.team_limit(caller, Permission::ViewReports)?;
+    let team_route = caller.team_route.filter(|_| teams.is_some());
+    let caller = &Identity { team_route, ..caller.clone() };
     if reports::check(&definition)?.source == Source::View {
-        cx.allow(caller, Permission::ListImages)?;
+        cx.team_limit(caller, Permission::ListImages)?;
     }
-    let reader = Reader::of_caller(cx, caller).await?;
+
+    let mut reader = Reader::of_caller(cx, caller).await?;
+    reader.assets.visible_teams = intersect(reader.assets.visible_teams.take(), teams);
+
+    let include_runtime_data = reader.sees_workloads(cx);
     let limit = window.rows_needed();
     let table = open_report(cx, reader, definition, include_runtime_data, limit).await?;
     download::stream(table, format, window).await
@@ -184,6 +191,11 @@ async fn list_reports(
     caller: &Identity,
     _: ListReports,
 ) -> Result<api::ReportList, AppError> {
+    // Saved reports and their results cover all teams.
+    if cx.team_limit(caller, Permission::ViewReports)?.is_some() {
+        return Ok(api::ReportList { reports: Vec::new() });
+    }
+
     let account = caller.account.clone();
     let (reports, runs) = cx
         .read_blocking(move |handle| {
