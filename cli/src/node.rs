@@ -250,7 +250,7 @@ mod tests {
             "{hint}"
         );
         let hint = refused(refusal(403, &text.replace("team-a", "system"))).hint.unwrap();
-        assert!(hint.contains("admin account"), "{hint}");
+        assert!(hint.contains("role administrator"), "{hint}");
     }
 
     #[test]

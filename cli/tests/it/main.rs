@@ -22,6 +22,7 @@ mod install;
 mod invariance;
 mod kernel_headers;
 mod layer_cache;
+mod least_access;
 mod local;
 mod matching;
 mod node;

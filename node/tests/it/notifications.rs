@@ -317,3 +317,28 @@ async fn only_the_admin_account_delivers_to_a_private_address() {
     }
     assert_eq!(results, [false, true]);
 }
+
+#[tokio::test]
+async fn an_endpoint_of_an_administrator_receives_audit_records() {
+    let node = TestNode::start().await;
+    node.admin.post("/v2/accounts", &json!({"name": "shop"})).await.ok();
+    let (url, mut received) = receiver(&[200]).await;
+    let body = json!({
+        "kind": "webhook",
+        "configuration": {"description": "siem", "url": url},
+        "selectors": [{"type": "audit.create_account"}],
+        "pace": {"every": "event"},
+    });
+
+    let path = "/kedge/v1/notifications/endpoints";
+    assert_eq!(node.admin.acting_in("shop").post(path, &body).await.status, StatusCode::FORBIDDEN);
+    assert!(node.admin.post(path, &body).await.status.is_success());
+    node.admin.post("/v2/accounts", &json!({"name": "bank"})).await.ok();
+
+    let message = tokio::time::timeout(std::time::Duration::from_secs(60), received.recv()).await;
+    let message = message.unwrap().unwrap().1.to_string();
+    assert!(
+        message.contains("audit.create_account") && message.contains("account bank"),
+        "{message}"
+    );
+}

@@ -285,9 +285,22 @@ mod tests {
             (&[][..], "http://kedge.security.svc:8228"),
             (&["tlsSecret=tls"], "https://kedge.security.svc:8228"),
             (&["ingressHost=a.example", "ingressTlsSecret=tls"], "https://a.example"),
-            (&["ingressHost=a.example", "baseUrl=https://b.example"], "https://b.example"),
+            (
+                &["ingressHost=a.example", "baseUrl=https://b.example", "allowHttp=true"],
+                "https://b.example",
+            ),
         ] {
             assert!(rendered(rows).unwrap().contains(&format!("value: \"{url}\"")), "{url}");
+        }
+    }
+
+    #[test]
+    fn the_login_is_published_only_with_tls() {
+        for published in
+            ["serviceType=NodePort", "serviceType=LoadBalancer", "ingressHost=a.example"]
+        {
+            assert!(rendered(&[published]).unwrap_err().message.contains("plain HTTP"));
+            assert!(rendered(&[published, "tlsSecret=a", "ingressTlsSecret=b"]).is_ok());
         }
     }
 

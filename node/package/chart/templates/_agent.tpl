@@ -131,8 +131,12 @@ spec:
           args: {{ .arguments }}
           env:
             - {name: KEDGE_URL, value: {{ .url }}}
+{{- if .secret }}
             - name: KEDGE_API_KEY
               valueFrom: {secretKeyRef: {name: {{ .secret }}, key: api-key}}
+{{- else }}
+            - {name: KEDGE_ID_TOKEN_FILE, value: /login/token}
+{{- end }}
 {{- if .authority_volume }}
             - {name: KEDGE_CACERT, value: /kedge/ca.crt}
 {{- end }}
@@ -149,6 +153,9 @@ spec:
 {{- end }}
           volumeMounts:
             - {name: kedge, mountPath: /kedge, readOnly: true}
+{{- if not .secret }}
+            - {name: login, mountPath: /login, readOnly: true}
+{{- end }}
 {{- if .certificate }}
             - {name: certificate, mountPath: /certificate, readOnly: true}
 {{- end }}
@@ -157,7 +164,17 @@ spec:
 {{- if .authority_volume }}
           {{ .authority_volume }}
 {{- else }}
+{{- if .secret }}
           secret: {secretName: {{ .secret }}}
+{{- else }}
+          emptyDir: {}
+{{- end }}
+{{- end }}
+{{- if not .secret }}
+        - name: login
+          projected:
+            sources:
+              - serviceAccountToken: {path: token, audience: {{ .url }}}
 {{- end }}
 {{- if .certificate }}
         - name: certificate

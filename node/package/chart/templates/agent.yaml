@@ -14,7 +14,7 @@
 {{- include "kedge.agent" (dict
   "name" (print $.Release.Name "-agent")
   "namespace" $.Release.Namespace
-  "secret" (required "agent.secret must name a Secret with the key api-key" .secret)
+  "secret" .secret
   "certificate" .tlsSecret
   "replicas" (empty .tlsSecret | ternary 1 2)
   "image" (include "kedge.image" $ | quote)

@@ -6,6 +6,7 @@
 
 mod callers;
 mod objects;
+mod own_work;
 mod teams;
 
 use crate::schema::least;

@@ -173,9 +173,12 @@ async fn an_import_with_another_digest_needs_approval_to_take_over_an_analyzed_t
     fixture.require_approval().await;
 
     let sbom = json!({"bomFormat": "CycloneDX", "specVersion": "1.6", "components": []});
-    for (digit, name, is_held) in
-        [("1", "web:1", true), ("2", "web:1", true), ("3", "new:1", false)]
-    {
+    for (digit, name, is_held) in [
+        ("1", "web:1", true),
+        ("2", "web:1", true),
+        ("3", "new:1", false),
+        ("4", "web:1.0.1", true),
+    ] {
         let tag = format!("{}/shop/{name}", fixture.registry.host());
         let request = json!({"tags": [tag], "digest": format!("sha256:{}", digit.repeat(64))});
         let parts = [("request", &request), ("sbom", &sbom)];

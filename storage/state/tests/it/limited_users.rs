@@ -53,3 +53,20 @@ fn the_limit_ends_with_the_user() {
     world.ok(admin(), Command::CreateUser { account, name: "lim".into(), password_hash });
     assert!(may(&world, "acme", Permission::ListImages));
 }
+
+#[test]
+fn an_upgrade_gives_the_role_to_administrators_alone() {
+    let mut world = world_at(role::ADMINISTRATOR_LEVEL - 1);
+    world.ok(admin(), create("lim"));
+    let (user, account) = ("lim".into(), "admin".into());
+    let grant = role::Change::Grant { user, account, role: Role::FullControl, expires_at: None };
+    world.ok(admin(), grant.into());
+
+    world.raise_to(role::ADMINISTRATOR_LEVEL);
+
+    assert!(may(&world, "admin", Permission::DeleteImage));
+    assert!(!may(&world, "acme", Permission::ListImages));
+    let listing =
+        access::check(&world.kv, &admin(), &"acme".into(), Permission::ListImages, world.now);
+    assert!(listing.unwrap().is_ok());
+}

@@ -8,15 +8,15 @@ use kedge_api::routes::{Access, Method, Route, all};
 use kedge_app::access::team_limits::team_permission;
 use serde_json::{Value, json};
 
-const TESS: User = User("tess");
+pub(super) const TESS: User = User("tess");
 const MEMBERS: &str = "/kedge/v1/teams/blue/members";
-const BLUE_TAG: &str = "q.io/blue/app:1";
+pub(super) const BLUE_TAG: &str = "q.io/blue/app:1";
 const IMAGE: &str = "/v2/images/{image_digest}";
 const PIN: &str = "/kedge/v1/images/{image_digest}/pin";
 const SOURCE: &str = "/v2/sources/{source_id}";
 
 /// Starts a node on which the image of each team has one finding. Returns the image of `blue`.
-async fn start() -> (World, String) {
+pub(super) async fn start() -> (World, String) {
     let tracker = json!({"zlib1g": {"CVE-2030-0001": {"releases": {"bookworm":
         {"status": "open", "urgency": "high", "repositories": {"bookworm": "1.2"}}}}}});
     let world = with_feed("security-tracker.debian.org/tracker/data/json", &tracker).await;
@@ -33,7 +33,7 @@ async fn start() -> (World, String) {
     (world, image)
 }
 
-fn sbom() -> Value {
+pub(super) fn sbom() -> Value {
     json!({"bomFormat": "CycloneDX", "specVersion": "1.6", "components": [{"type": "library",
         "name": "zlib1g", "version": "1.2", "purl": "pkg:deb/debian/zlib1g@1.2?distro=debian-12"}]})
 }
@@ -116,7 +116,11 @@ async fn matrix_of_a_team_member() {
     world.send("PATCH", &alert, TESS, &close).await.expect(403);
 
     let secrets = ["red-team", "team/app", red[IMAGE].as_str(), red[SOURCE].as_str()];
-    for route in all() {
+    // `own_work` has the applications and uploads.
+    let is_own_work = |route: &Route| {
+        route.path.contains("/applications") || route.path == "/kedge/v1/imports/sources"
+    };
+    for route in all().filter(|route| !is_own_work(route)) {
         let path = |objects: &Objects| match is_in_system(route) {
             true => any_path(route),
             false => objects::path(route, "team-a", objects).unwrap(),
