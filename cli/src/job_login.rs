@@ -1,10 +1,8 @@
 //! Finds the OpenID token that a pipeline or pod can log in with.
 
 use crate::environment as env;
-use crate::input;
 use kedge_api::anchore::users::Secret;
 use kedge_client::{JobLogin, JobToken};
-use std::path::Path;
 use url::Url;
 
 const TOKEN: &str = "KEDGE_ID_TOKEN";
@@ -30,9 +28,9 @@ fn read() -> Result<Secret, String> {
         return Ok(Secret::new(token));
     }
 
-    let path = env::get(TOKEN_FILE).unwrap_or_default();
-    let bytes = input::text(Path::new(&path)).map_err(|failure| failure.message)?;
-    Ok(Secret::new(String::from_utf8_lossy(&bytes)))
+    // The message omits the path, because the variable may have the token itself by mistake.
+    let token = std::fs::read_to_string(env::get(TOKEN_FILE).unwrap_or_default());
+    token.map(Secret::new).map_err(|error| format!("cannot read the file in {TOKEN_FILE}: {error}"))
 }
 
 /// GitHub sets these variables in jobs with the permission `id-token: write`.

@@ -140,6 +140,9 @@ fn hint(exit: Exit, refusal: &Refusal) -> Option<&'static str> {
         Exit::Auth if refusal.logged_in => Some(
             "check the username and password; a saved login or an API key may be expired or revoked",
         ),
+        Exit::Auth if crate::environment::get("GITHUB_ACTIONS").is_some() => {
+            Some("give the job the permission 'id-token: write', or set KEDGE_API_KEY")
+        }
         Exit::Auth => Some(
             "log in with 'kedgectl login URL --username NAME', or set KEDGE_USERNAME and KEDGE_PASSWORD",
         ),

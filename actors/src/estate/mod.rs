@@ -60,7 +60,7 @@ use kedge_model::image::Image;
 use kedge_model::tokens::AccountName;
 use kedge_storage::codec::Stored;
 use row::Row;
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tokio::time::Instant;
@@ -233,21 +233,8 @@ impl Estate {
         off_thread(find).await
     }
 
-    /// Returns a page of the distinct packages in the account's images and, optionally, its sources.
-    /// Also returns the number of sources that could not be searched.
-    pub async fn packages(
-        &self,
-        account: &AccountName,
-        filter: PackageFilter,
-        include_sources: bool,
-        after: Option<PackagePlace>,
-        limit: usize,
-    ) -> Result<(Page<DistinctPackage, PackagePlace>, u64), Fault> {
-        let scope = PackageScope { images: None, sources: (!include_sources).then(HashSet::new) };
-        self.packages_in(account, filter, scope, after, limit).await
-    }
-
-    /// Like [`Self::packages`], but rows and counts cover only the assets in `scope`.
+    /// Returns a page of the distinct packages in the assets of `scope`. Also returns the number of sources
+    /// that could not be searched.
     pub async fn packages_in(
         &self,
         account: &AccountName,

@@ -234,6 +234,10 @@ impl Client {
         refusal.retry_after = retry_after.map(Duration::from_secs);
         refusal.request_id = refusal.request_id.or(request_id);
         refusal.logged_in = self.login.is_some() || self.exchange.is_some();
+        if let Some(exchange) = self.exchange.as_ref().filter(|_| refusal.status == 401) {
+            // The trust rule may have been replaced.
+            exchange.forget();
+        }
         if refusal.message.is_empty() {
             refusal.message = format!("{} returned status {status}", shown(base));
         }

@@ -48,6 +48,11 @@ impl Exchange {
         self.current().map(|(token, _)| token)
     }
 
+    /// Makes the next request log in again.
+    pub(crate) fn forget(&self) {
+        *self.access.lock().unwrap_or_else(PoisonError::into_inner) = None;
+    }
+
     /// Gets an access token, unless the current one lasts long enough.
     pub(crate) async fn renew(&self, client: &Client) -> Result<(), Error> {
         if self.current().is_some_and(|(_, renewal)| Instant::now() < renewal) {
@@ -84,7 +89,9 @@ impl Exchange {
         service.set_query(None);
 
         let response = self.http.get(url.clone()).bearer_auth(bearer.expose()).send().await;
-        let response = response.map_err(|source| unreachable(&service, source))?;
+        let response = response.map_err(|source| Error::JobToken {
+            cause: unreachable(&service, source).to_string(),
+        })?;
         let status = response.status();
         let body = client.body(&service, response, ERROR_BYTES_MAX).await?;
 

@@ -86,18 +86,21 @@ fn claim(text: &str) -> Result<(String, String), String> {
     Ok((name.to_owned(), pattern.to_owned()))
 }
 
+fn full_reference(prefix: &str, name: &str) -> String {
+    format!("{prefix}{}", name.strip_prefix(prefix).unwrap_or(name))
+}
+
 impl AddArgs {
     fn claims(&self) -> Result<BTreeMap<String, Vec<String>>, Failure> {
         let mut places = self.github.iter().chain(&self.gitlab).chain(&self.kubernetes);
         if let Some(place) = places.find(|it| !it.contains('/') || it.contains(':')) {
-            let hint =
-                "pass the owner and the name without a host, such as example/shop or 'example/*'";
+            let hint = "pass the owner or namespace and the name, without a host, such as example/shop or 'example/*'";
             return Err(Failure::usage(format!("'{place}' is not OWNER/NAME")).hint(hint));
         }
 
         let accounts = self.kubernetes.iter().map(|it| it.replacen('/', ":", 1));
-        let branches = self.branch.iter().map(|name| format!("refs/heads/{name}"));
-        let tags = self.tag.iter().map(|name| format!("refs/tags/{name}"));
+        let branches = self.branch.iter().map(|name| full_reference("refs/heads/", name));
+        let tags = self.tag.iter().map(|name| full_reference("refs/tags/", name));
         let reference = if self.gitlab.is_empty() { "ref" } else { "ref_path" };
 
         let from_flags = [

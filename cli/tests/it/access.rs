@@ -315,3 +315,26 @@ fn sessions_of_a_user_are_listed_and_ended() {
     assert!(home.ok(&["session", "list", "bob"]).stdout.contains("192.0.2.1"));
     home.ok(&["session", "end", "ab12", "--username", "bob"]);
 }
+
+#[test]
+fn a_job_exchanges_its_token_and_never_prints_it() {
+    let exchanged =
+        json!({"access_token": "access", "expires_in": 900, "rule": "ci", "account": "shop"});
+    let stub = Stub::new(vec![
+        ("POST /kedge/v1/token-exchange", 200, exchanged.to_string()),
+        ("GET /kedge/v1/trust-rules", 200, json!({"rules": []}).to_string()),
+    ]);
+    let mut home = Home::new();
+    home.set("KEDGE_URL", &stub.url);
+    home.set("KEDGE_ID_TOKEN_FILE", "eyJ.canary.x");
+
+    let mistake = home.run(&["trust", "list"]);
+    assert!(mistake.code != 0 && !mistake.stderr.contains("canary"), "{mistake:?}");
+
+    std::fs::write(home.path("eyJ.canary.x"), "token of the job").unwrap();
+    home.ok(&["trust", "list"]);
+
+    let requests = stub.requests();
+    assert!(requests[0].body.contains("token of the job"));
+    assert!(requests[1].headers.to_lowercase().contains("authorization: bearer access"));
+}

@@ -103,6 +103,7 @@ pub(crate) fn out_of_scope(scope: Scope, domain: &str, permission: Permission) -
     let limit = match scope {
         Scope::User | Scope::Key => String::new(),
         Scope::Role(role) => format!("; this API key is limited to the role {}", role.as_str()),
+        Scope::AccountRole(Role::FullControl) => "; this API key is limited to one account".into(),
         Scope::AccountRole(role) => {
             format!("; this API key is limited to the role {} in one account", role.as_str())
         }

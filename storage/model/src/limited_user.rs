@@ -1,6 +1,6 @@
-//! Creates users of the account `admin` without a role.
+//! Creates users without a role.
 //!
-//! Before cluster version 28, all other users of that account were administrators.
+//! Before cluster version 28, all other users of the account `admin` were administrators.
 
 use crate::account::User;
 use crate::command::Needs;
@@ -23,6 +23,8 @@ pub struct LimitedUser {
 pub enum Change {
     /// Creates a limited user without a password or a role.
     Create { name: String },
+    /// Creates a user of any account without a password or a role.
+    CreateIn { account: AccountName, name: String },
 }
 
 /// The result of a [`Change`].
@@ -31,13 +33,26 @@ pub enum Answer {
     Created(Box<User>),
 }
 
+impl Change {
+    #[must_use]
+    pub fn account(&self) -> &AccountName {
+        match self {
+            Self::Create { .. } => AccountName::admin(),
+            Self::CreateIn { account, .. } => account,
+        }
+    }
+}
+
 impl Rules for Change {
     fn needs(&self) -> Needs<'_> {
-        Needs::Account(AccountName::admin(), Permission::CreateUser)
+        Needs::Account(self.account(), Permission::CreateUser)
     }
 
     fn level(&self) -> u32 {
-        LEVEL
+        match self {
+            Self::Create { .. } => LEVEL,
+            Self::CreateIn { .. } => crate::role::ADMINISTRATOR_LEVEL,
+        }
     }
 
     fn allowed_when_disk_full(&self) -> bool {

@@ -32,7 +32,7 @@ use kedge_model::import;
 use kedge_model::inventory;
 use kedge_model::key;
 use kedge_model::lifecycle;
-use kedge_model::limits::{ATTEMPTS_MAX, AUDIT_TEXT_BYTES_MAX};
+use kedge_model::limits::{ATTEMPTS_MAX, AUDIT_TEXT_BYTES_MAX, PAGE_ROWS_MAX};
 use kedge_model::loss;
 use kedge_model::message;
 use kedge_model::notification;
@@ -44,7 +44,7 @@ use kedge_model::role;
 use kedge_model::scan;
 use kedge_model::source;
 use kedge_model::tokens::{AccountName, Caller};
-use kedge_model::{exposure, history, trust};
+use kedge_model::{exposure, history, limited_user, trust};
 use kedge_storage::kv::{View, prefix_end};
 
 rows! {
@@ -75,20 +75,22 @@ pub fn after(
     Ok(found.into_iter().map(|(_, record)| record).collect())
 }
 
-/// Returns the number of the last record before `time`, or 0. Records are ordered by time, except that a
-/// rejection may be written a few seconds late.
-pub fn last_before(view: &dyn View, time: Timestamp) -> std::result::Result<u64, StateError> {
-    let mut low = 0;
-    let mut high = newest(view)?.map_or(0, |record| record.number);
-
-    while low < high {
-        let middle = low + (high - low) / 2;
-        match after(view, middle, 1)?.pop().filter(|record| record.at < time) {
-            Some(record) => low = record.number,
-            None => high = middle,
+/// Returns the number of the first record after `number` whose time is selected. The search is linear,
+/// because rejections are written late, with their own times.
+pub fn first_after(
+    view: &dyn View,
+    mut number: u64,
+    is_selected: impl Fn(Timestamp) -> bool,
+) -> std::result::Result<Option<u64>, StateError> {
+    loop {
+        let page = after(view, number, PAGE_ROWS_MAX)?;
+        if let Some(found) = page.iter().find(|record| is_selected(record.at)) {
+            return Ok(Some(found.number));
         }
+
+        let Some(last) = page.last() else { return Ok(None) };
+        number = last.number;
     }
-    Ok(low)
 }
 
 /// The content of a record to append.
@@ -359,7 +361,9 @@ fn subject_of(change: &Entity) -> String {
         ) => users.join(" "),
         Entity::Group(group::Change::Create { name, .. }) => name.clone(),
         Entity::Provider(change) => of_provider(change),
-        Entity::LimitedUser(kedge_model::limited_user::Change::Create { name })
+        Entity::LimitedUser(
+            limited_user::Change::Create { name } | limited_user::Change::CreateIn { name, .. },
+        )
         | Entity::Worker(kedge_model::worker::Change::CreateKey { name, .. }) => name.clone(),
         Entity::Trust(trust::Change::Put { rule, .. }) => rule.name.clone(),
         Entity::Trust(trust::Change::Delete { name } | trust::Change::RecordOwner { name, .. }) => {

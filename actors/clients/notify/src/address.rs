@@ -7,6 +7,9 @@ use url::Url;
 /// Longer path segments are treated as secrets.
 const NAME_CHARS_MAX: usize = 15;
 
+/// Shorter path segments are names, such as `v2`.
+const TOKEN_BYTES_MIN: usize = 8;
+
 /// Parses an HTTP or HTTPS endpoint URL without embedded credentials.
 pub fn check_url(text: &str) -> Result<Url, String> {
     let url = Url::parse(text).map_err(|error| format!("invalid URL: {error}"))?;
@@ -35,11 +38,16 @@ pub fn check_hook(preset: Preset, text: &str) -> Result<Url, String> {
 #[must_use]
 pub fn redact_url(url: &Url) -> String {
     let host = kedge_egress::label(url);
-    let part = |part: &str| match part.chars().count() > NAME_CHARS_MAX {
-        true => "…".to_owned(),
-        false => part.to_owned(),
-    };
-    let path: Vec<String> = url.path().split('/').map(part).collect();
+    let is_long = |part: &&str| part.chars().count() > NAME_CHARS_MAX;
+    let mut path: Vec<&str> =
+        url.path().split('/').map(|part| if is_long(&part) { "…" } else { part }).collect();
+
+    // A short token ends the path.
+    let is_word = |part: &str| !part.contains(|c: char| c.is_ascii_digit() || c.is_uppercase());
+    if let Some(last) = path.last_mut().filter(|it| it.len() >= TOKEN_BYTES_MIN && !is_word(it)) {
+        *last = "…";
+    }
+
     let query = if url.query().is_some() { "?…" } else { "" };
     format!("{}://{host}{}{query}", url.scheme(), path.join("/"))
 }
@@ -56,6 +64,7 @@ mod tests {
             "https://hooks.slack.com/services/T0000001/B0000001/…"
         );
         assert_eq!(shown("http://siem.example:8088/in?token=x"), "http://siem.example:8088/in?…");
+        assert_eq!(shown("https://chat.example/hooks/Xk3p9a0Q"), "https://chat.example/hooks/…");
         for bad in ["", "siem.example", "ftp://a", "https://", "https://user:password@a/"] {
             assert!(check_url(bad).is_err(), "{bad}");
         }

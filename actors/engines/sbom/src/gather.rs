@@ -20,6 +20,7 @@ use crate::limits::{
 use crate::unstated::outside_of_modules;
 use crate::{Document, DocumentInfo, Format, Issue, Level, Loss, SbomError, unstated};
 use kedge_artifact::anchore::{STATED_NAME, is_package_name};
+use kedge_artifact::credentials::without_credentials;
 use kedge_artifact::distro::Distro;
 use kedge_artifact::package::{FIELD_BYTES_MAX, LICENSES_MAX, LOCATIONS_MAX};
 use kedge_artifact::package::{
@@ -337,7 +338,7 @@ impl DocumentBuilder {
             purl => {
                 let found = from_purl(purl, distro);
                 if found.is_none() {
-                    let what = format!("invalid package URL: {purl}");
+                    let what = format!("invalid package URL: {}", without_credentials(purl));
                     self.issue(Level::Error, "purl_invalid", place, &what);
                 }
                 found

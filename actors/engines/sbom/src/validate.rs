@@ -2,6 +2,7 @@
 
 use crate::licenses::{NONE, normal};
 use crate::{Document, Format, Issue, Level, SbomError, read_document};
+use kedge_artifact::credentials::without_credentials;
 use kedge_artifact::package::Package;
 use packageurl::PackageUrl;
 use serde::Serialize;
@@ -96,7 +97,7 @@ fn check_native(document: &Document, issues: &mut Vec<Issue>) {
             issues.push(error("id_repeated", &package.id.0, "duplicate package ID"));
         }
         if !package.purl.is_empty() && PackageUrl::from_str(&package.purl).is_err() {
-            let what = format!("invalid package URL: {}", package.purl);
+            let what = format!("invalid package URL: {}", without_credentials(&package.purl));
             issues.push(error("purl_invalid", &package.id.0, &what));
         }
     }

@@ -28,9 +28,7 @@ use kedge_model::audit::{self, Attempt, Audited, Origin, RETENTION_SINCE};
 use kedge_model::command::Command;
 use kedge_model::limits::{ATTEMPTS_MAX, AUDIT_TEXT_BYTES_MAX};
 use kedge_model::tokens::{AccountName, Caller};
-use kedge_state::row::StateError;
 use kedge_state::{audit as state, version};
-use kedge_storage::kv::View;
 use parking_lot::Mutex;
 use std::collections::{HashSet, VecDeque};
 use std::future::Future;
@@ -70,11 +68,12 @@ impl Period {
         Ok(Self { since, until })
     }
 
-    /// Returns the numbers of the last record before the period, and of its last record.
-    fn numbers(self, view: &dyn View) -> Result<(u64, u64), StateError> {
-        let last_before = |time: Option<Timestamp>| time.map(|it| state::last_before(view, it));
-        let after = last_before(self.since).unwrap_or(Ok(0))?;
-        Ok((after, last_before(self.until).unwrap_or(Ok(u64::MAX))?))
+    fn has_begun(self, time: Timestamp) -> bool {
+        self.since.is_none_or(|since| since <= time)
+    }
+
+    fn has_not_ended(self, time: Timestamp) -> bool {
+        self.until.is_none_or(|until| time < until)
     }
 }
 

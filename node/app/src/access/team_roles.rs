@@ -84,7 +84,8 @@ pub(super) async fn check_team(
     name: &str,
 ) -> Result<(), AppError> {
     let missing = || {
-        let text = "team not found; run 'kedgectl team list'";
+        let text =
+            "team not found; run 'kedgectl team list', or add it with 'kedgectl team rule add'";
         Err(Rejection::new(RejectionCode::TeamNotFound, text).into())
     };
     if !is_team_name(name) {

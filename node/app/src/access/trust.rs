@@ -80,7 +80,8 @@ async fn put_trust_rule(
 ) -> Result<api::TrustRule, AppError> {
     let TrustRuleRequest { issuer, audience, claims, role, team, account, certificates, keys } =
         body;
-    check_user_name(&name).map_err(AppError::invalid)?;
+    check_user_name(&name)
+        .map_err(|cause| AppError::invalid(format!("a rule is named like its user: {cause}")))?;
     if let Some((claim, _)) = claims.iter().find(|(_, patterns)| patterns.is_empty()) {
         return Err(AppError::invalid(format!("claims: {claim} needs at least one pattern")));
     }
@@ -176,6 +177,9 @@ async fn exchange_token(
     let _ = cx.confirm().await;
     let mut rules = cx.read_blocking(|handle| handle.read(state::list)).await?;
     rules.retain(|rule| requested.as_ref().is_none_or(|name| *name == rule.name));
+    if let Some(name) = requested.filter(|name| rules.is_empty() && check_user_name(name).is_ok()) {
+        return Err(Refusal::unmatched(format!("no rule has the name {name}")).record(cx));
+    }
 
     let selected = select(cx, rules, token.expose().trim()).await;
     let (mut rule, claims) = selected.map_err(|refusal| refusal.record(cx))?;
@@ -214,8 +218,9 @@ async fn select(
     mut rules: Vec<TrustRule>,
     token: &str,
 ) -> Result<(TrustRule, Arc<WorkloadClaims>), Refusal> {
-    let issuer = jwt::stated_issuer(token)
-        .map_err(|error| Refusal::new(format!("the token is invalid: {error}")))?;
+    let issuer = jwt::stated_issuer(token).map_err(|error| {
+        Refusal::new(format!("the token is invalid: {error}; send the job's OpenID token"))
+    })?;
     rules.retain(|rule| rule.issuer == issuer);
     rules.sort_by_key(|rule| Reverse(rule.claim_count()));
 
@@ -253,7 +258,10 @@ async fn select(
 
     if let Some((_, rule, claims, reason)) = misses.into_iter().min_by_key(|miss| miss.0) {
         let subject = claims.get("sub").unwrap_or_default();
-        return Err(Refusal::unmatched(format!("rule {}: {reason} ({subject})", rule.name)));
+        return Err(Refusal::unmatched(format!(
+            "for {subject}, the closest rule is {}: {reason}",
+            rule.name
+        )));
     }
     let failures = results.into_values().filter_map(Result::err);
     let failure = failures.max_by_key(|it| (it.is_transient, it.public == it.reason));

@@ -2,6 +2,7 @@
 //! this table describes them.
 
 use kedge_artifact::text::wildcard;
+use kedge_model::audit::{EVENT_PREFIX, class};
 use std::collections::BTreeSet;
 
 const SUGGESTIONS_MAX: usize = 3;
@@ -170,7 +171,10 @@ pub(crate) const EVENT_TYPES: &[EventType] = &[
 /// Checks that `pattern` matches at least one event type. `*` matches any text. The error suggests
 /// similar types.
 pub(crate) fn check(pattern: &str) -> Result<(), String> {
-    if EVENT_TYPES.iter().any(|event_type| wildcard(pattern, event_type.kind)) {
+    let selects_operation = |pattern: &str| class::operations().any(|name| wildcard(pattern, name));
+    if EVENT_TYPES.iter().any(|event_type| wildcard(pattern, event_type.kind))
+        || pattern.strip_prefix(EVENT_PREFIX).is_some_and(selects_operation)
+    {
         return Ok(());
     }
     let truncated: String = pattern.chars().take(80).collect();

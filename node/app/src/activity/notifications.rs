@@ -194,7 +194,16 @@ async fn store_endpoint(
     before: Option<Timestamp>,
 ) -> Result<Endpoint, AppError> {
     let notifications = cx.system().notifications();
-    endpoint.sealed = notifications.seal(&endpoint.account, &endpoint.id, &secrets)?;
+
+    // Encrypting the same secrets again would look like a rotation in the audit log.
+    let (account, id) = (&endpoint.account, &endpoint.id);
+    let known = cx.handle().read(|view| kedge_state::notification::endpoint(view, account, id))?;
+    endpoint.sealed = match known.filter(|it| notifications.open(it).is_ok_and(|it| it == secrets))
+    {
+        Some(known) => known.sealed,
+        None => notifications.seal(account, id, &secrets)?,
+    };
+
     let change = Change::Put { endpoint: Box::new(endpoint), before };
     let Answer::Endpoint(endpoint) = cx.change(caller.caller(), change).await? else {
         return Err(AppError::unexpected("a notification endpoint"));

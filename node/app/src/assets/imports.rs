@@ -22,6 +22,7 @@ use crate::upload::{DocumentUpload, Kind, document};
 use kedge_actors::images::contents::Contents;
 use kedge_actors::images::imported::{ImportAttachments, Repository, StoredImport, not_sent};
 use kedge_api::anchore::images::AnchoreImage;
+use kedge_artifact::credentials::without_credentials;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::reference::Reference;
 use kedge_artifact::sbom::Sbom;
@@ -225,7 +226,9 @@ async fn put_image(
     let StoredImport { result, platform } = stored;
     let parent = new.parent_digest.as_deref().map(|text| parse_digest("parent_digest", text));
     let parent_digest = parent.transpose()?.unwrap_or(image);
-    let or_null = |value: &Option<String>| value.clone().unwrap_or_else(|| "null".to_owned());
+    let or_null = |value: &Option<String>| {
+        without_credentials(value.as_deref().unwrap_or("null")).into_owned()
+    };
     let annotations = new.annotations.iter().map(|(key, value)| (key.clone(), or_null(value)));
     let annotations: Vec<(String, String)> = annotations.collect();
     let mut added: Option<Image> = None;

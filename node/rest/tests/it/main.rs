@@ -8,6 +8,7 @@
 mod provider;
 
 mod accounts;
+mod audit;
 mod authorization;
 mod bodies;
 mod cluster;

@@ -35,6 +35,11 @@ fn parse(line: &'static str) -> Option<Declaration> {
     Some(Declaration { level: level.parse().ok()?, class, operation })
 }
 
+/// Returns the names of the audited operations, some of them twice.
+pub fn operations() -> impl Iterator<Item = &'static str> {
+    DECLARATIONS.iter().map(|declaration| declaration.operation)
+}
+
 impl AuditClass {
     /// Returns `None` if cluster version `level` has no class for the operation.
     #[must_use]

@@ -10,17 +10,24 @@ use kedge_artifact::digest::Digest;
 use kedge_model::audit::FieldChange;
 use kedge_model::limits::{AUDIT_CHANGES_BYTES_MAX, AUDIT_TEXT_BYTES_MAX, AUDIT_VALUE_BYTES_MAX};
 use kedge_model::{
-    account, admission, approval, archive, audit, build, exposure, feed, inventory, key, lifecycle,
-    notification, own_role, policy, provider, reach, registry, retention, role, signature,
-    subscription, team, team_role, triage, trust, worker,
+    account, admission, annotation, approval, archive, audit, build, correction, decision,
+    exception, exposure, feed, inventory, key, lifecycle, notification, own_role, policy, provider,
+    reach, registry, retention, role, signature, subscription, team, team_role, triage, trust,
+    worker,
 };
 use kedge_storage::keyspaces::{KeyReader, Keyspace, Owner};
 use kedge_storage::kv::{Batch, View};
+use serde::Deserialize as _;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Fields that repeat the record's time, user or account.
-const OMITTED: [&str; 9] = [
+/// Fields that repeat the record's time or user, or that only kedge uses.
+const OMITTED: [&str; 14] = [
+    "data_key",
+    "coverage",
+    "history",
+    "is_settled",
+    "is_reminded",
     "created_at",
     "last_updated",
     "updated_at",
@@ -52,6 +59,12 @@ fn stored<R: Row>(bytes: Option<&[u8]>) -> Option<Value> {
 
 fn stored_or_default<R: Row + Default>(bytes: Option<&[u8]>) -> Option<Value> {
     stored::<R>(bytes).or_else(|| serde_json::to_value(R::default()).ok())
+}
+
+/// The requested change is recorded when it takes effect.
+fn requester(bytes: Option<&[u8]>) -> Option<Value> {
+    let request = row::decode::<approval::Request>(bytes?).ok()?;
+    Some(serde_json::json!({"requested_by": request.by}))
 }
 
 const fn object<R: Row>(kind: &'static str, names: &'static [&'static str]) -> Object {
@@ -91,6 +104,12 @@ const OBJECTS: &[Object] = &[
         "subscription",
         &["/place/registry", "/place/repository", "/place/tag", "/kind"],
     ),
+    object::<decision::Decision>("decision", &["/id"]),
+    object::<exception::Exception>("exception", &["/id"]),
+    object::<annotation::Annotation>("annotation", &["/subject/vulnerability", "/digest"]),
+    object::<correction::Correction>("correction", &["/number"]),
+    object::<kedge_model::vex::VexDocument>("VEX document", &["/name"]),
+    Object { read: requester, ..object::<approval::Request>("request for approval of", &[]) },
     object::<team::Team>("team", &["/name"]),
     object::<feed::Driver>("feed", &["/name"]),
     object::<archive::Rule>("archive rule", &["/id"]),
@@ -216,12 +235,12 @@ impl Object {
     }
 }
 
-/// Removes the omitted fields, and replaces bytes and the IDs of groups with text.
+/// Removes the omitted fields, replaces bytes and the IDs of groups with text, and spells roles as users do.
 fn readable(states: States<'_>, field: &str, value: Value) -> Value {
     match value {
         Value::Object(fields) => {
             let mut fields: BTreeMap<String, Value> = fields.into_iter().collect();
-            fields.retain(|name, _| !OMITTED.contains(&name.as_str()) && name != "data_key");
+            fields.retain(|name, _| !OMITTED.contains(&name.as_str()));
 
             let convert = |(name, value): (String, Value)| {
                 let value = readable(states, &name, value);
@@ -238,6 +257,10 @@ fn readable(states: States<'_>, field: &str, value: Value) -> Value {
                     .into(),
                 None => items.into_iter().map(|item| readable(states, field, item)).collect(),
             }
+        }
+        Value::String(_) if ["role", "scope"].contains(&field) => {
+            account::Role::deserialize(&value)
+                .map_or_else(|_| value.clone(), |it| it.as_str().into())
         }
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => value,
     }

@@ -90,7 +90,8 @@ pub(crate) fn forward(work: &mut Work<'_, '_>, record: &AuditRecord) -> Result<(
             wildcard(&selector.event, &topic.event)
                 && selector.level.is_none_or(|it| it == topic.level)
         };
-        if query::is_on(&query::kinds(&work.txn)?, &endpoint) && selectors(&endpoint).any(selects) {
+        // The messages of a disabled endpoint wait, so that disabling it hides no change.
+        if selectors(&endpoint).any(selects) {
             let mut state = query::state(&work.txn, &endpoint.account, &id)?.unwrap_or_default();
             let due = (String::new(), work.at());
             route::add(work, (&endpoint, &mut state), due, topic)?;

@@ -12,10 +12,11 @@ use kedge_actors::runtime::vault::SigningKey;
 use kedge_api::kedge::audit::{
     AuditCheckpoint, AuditExportPage, AuditExportQuery, AuditKey, ExportAuditRecords, GetAuditKey,
 };
-use kedge_model::audit::{Checkpoint, hash};
+use kedge_model::audit::{AuditRecord, Checkpoint, hash};
 use kedge_model::tokens::AccountName;
 use kedge_state::audit as state;
 use kedge_state::row::StateError;
+use kedge_storage::kv::View;
 
 /// The purpose for which the signing key is derived from the data key of the account `admin`.
 const KEY_PURPOSE: &str = "audit checkpoints";
@@ -35,6 +36,31 @@ pub(super) async fn get_audit_key(
     Ok(AuditKey { id: key.id(), public_key: key.to_pem() })
 }
 
+struct Page {
+    after: u64,
+    records: Vec<AuditRecord>,
+    is_end: bool,
+}
+
+/// The pages of a period have all records from its first to its last, so that the chain has no gaps.
+fn read_page(view: &dyn View, mut after: u64, period: Period) -> Result<Page, StateError> {
+    if after == 0 && period.since.is_some() {
+        let newest = state::latest(view, 1)?.pop().map_or(0, |record| record.number);
+        let first = state::first_after(view, 0, |time| period.has_begun(time))?;
+        after = first.map_or(newest, |number| number - 1);
+    }
+
+    let mut records = state::after(view, after, AUDIT_PAGE_MAX + 1)?;
+    let found_count = records.len();
+    records.truncate(AUDIT_PAGE_MAX);
+
+    let last = records.last().map_or(after, |record| record.number);
+    if state::first_after(view, last, |time| period.has_not_ended(time))?.is_none() {
+        while records.pop_if(|record| !period.has_not_ended(record.at)).is_some() {}
+    }
+    Ok(Page { after, is_end: records.len() == found_count, records })
+}
+
 pub(super) async fn export_audit_records(
     cx: &Context,
     _: &Identity,
@@ -47,18 +73,13 @@ pub(super) async fn export_audit_records(
     let at = cx.now().to_string();
     let read = cx.read_blocking(move |handle| {
         handle.read(|view| {
-            let (first, last) = period.numbers(view)?;
-            let after = after.unwrap_or(0).max(first);
-
             // In this order, `dropped_through` covers every gap even if pruning runs in between.
-            let records = state::after(view, after, AUDIT_PAGE_MAX + 1)?;
-            Ok::<_, StateError>((records, after, last, state::dropped_through(view)?))
+            let page = read_page(view, after.unwrap_or(0), period)?;
+            Ok::<_, StateError>((page, state::dropped_through(view)?))
         })
     });
-    let (mut records, after, last, dropped_through) = read.await?;
-    let is_end = records.len() <= AUDIT_PAGE_MAX && records.iter().all(|it| it.number <= last);
-    records.retain(|record| record.number <= last);
-    records.truncate(AUDIT_PAGE_MAX);
+    let (Page { after, records, is_end }, dropped_through) = read.await?;
+
     let hashes: Vec<String> = records.iter().map(|record| record.hash().to_string()).collect();
     let checkpoint = Checkpoint {
         cluster: cx.handle().identity().cluster.to_string(),

@@ -38,6 +38,8 @@ impl Filter {
             if record.outcome == "done" { AuditOutcome::Done } else { AuditOutcome::Rejected };
         self.username.as_ref().is_none_or(|username| *username == record.user)
             && self.outcome.is_none_or(|expected| expected == outcome)
+            && self.period.has_begun(record.at)
+            && self.period.has_not_ended(record.at)
             && self.text.as_deref().is_none_or(contains)
     }
 }
@@ -51,9 +53,8 @@ pub(super) fn newest(
     limit: usize,
 ) -> Result<(Vec<AuditRecord>, Option<u64>), StateError> {
     handle.read(|view| {
-        let (after, last) = filter.period.numbers(view)?;
-        let dropped = state::dropped_through(view)?.max(after);
-        let latest = state::latest(view, 1)?.pop().map_or(0, |record| record.number).min(last);
+        let dropped = state::dropped_through(view)?;
+        let latest = state::latest(view, 1)?.pop().map_or(0, |record| record.number);
         // The records in `dropped + 1..=unread` remain to be searched. Their numbers have no gaps.
         let mut unread = before.map_or(latest, |number| number.saturating_sub(1).min(latest));
         let floor = dropped.max(unread.saturating_sub(AUDIT_SEARCH_MAX));

@@ -81,8 +81,15 @@ async fn create_pending_user(
                 return Err(AppError::invalid(reason));
             }
             let password_hash = Some(cx.access.passwords.hash(password).await?);
-            if account.is_admin() {
-                let create = limited_user::Change::Create { name: name.clone() };
+            let create = if cx.handle().read(version::level)? >= ADMINISTRATOR_LEVEL {
+                Some(limited_user::Change::CreateIn {
+                    account: account.clone(),
+                    name: name.clone(),
+                })
+            } else {
+                account.is_admin().then(|| limited_user::Change::Create { name: name.clone() })
+            };
+            if let Some(create) = create {
                 cx.change(caller.caller(), create).await?;
                 return Ok(PendingUser { name, account, has_full_control: false, password_hash });
             }

@@ -11,6 +11,7 @@ use crate::text::time;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use kedge_actors::registries::lookup::{Platforms, ResolvedImage};
+use kedge_artifact::credentials::without_credentials;
 use kedge_artifact::digest::Digest;
 use kedge_artifact::image::Platform;
 use kedge_artifact::not_checked::{NotChecked, not_checked};
@@ -87,7 +88,7 @@ impl Submission {
             dockerfile: dockerfile.map(decode_dockerfile).transpose()?,
             annotations: annotations
                 .into_iter()
-                .map(|(key, value)| (key, or_null(value)))
+                .map(|(key, value)| (key, without_credentials(&or_null(value)).into_owned()))
                 .collect(),
         })
     }

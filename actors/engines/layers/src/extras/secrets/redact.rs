@@ -17,7 +17,7 @@ const NAME: &str = concat!(
 const VALUE: &str = r#"(?<value>"[^"\n]*"|'[^'\n]*'|[^\s"']+)"#;
 
 /// Each expression has the group `value`. Most secrets have no form that a rule could recognize.
-static ASSIGNMENTS: LazyLock<[Regex; 5]> = LazyLock::new(|| {
+static ASSIGNMENTS: LazyLock<[Regex; 6]> = LazyLock::new(|| {
     let patterns = [
         format!("(?i-u:(?<name>{NAME})=){VALUE}"),
         // The old form of ENV has no equals sign.
@@ -26,6 +26,8 @@ static ASSIGNMENTS: LazyLock<[Regex; 5]> = LazyLock::new(|| {
         r#"(?i-u:authorization: *(?:bearer|basic|token) +|private-token: *)(?<value>[^\s"']+)"#
             .into(),
         r#"(?-u:\bcurl\b)[^&;|]*? (?:-u|--user) +["']?[^\s:]+:(?<value>[^\s"']+)"#.into(),
+        r#"(?-u:\becho\b) +["']?[A-Za-z0-9_.-]+:(?<value>[^\s"'|]+)(?<rest>["']? *\| *(?:sudo +)?chpasswd)"#
+            .into(),
     ];
     patterns.map(|pattern| Regex::new(&pattern).expect("a test uses the expressions"))
 });
@@ -50,11 +52,12 @@ pub fn redact(text: &str) -> String {
     for assignment in &*ASSIGNMENTS {
         let mask = |found: &Captures<'_>| {
             let name = found.name("name").map_or("", |name| name.as_str());
-            let kept = &found[0][..found[0].len() - found["value"].len()];
+            let rest = found.name("rest").map_or("", |rest| rest.as_str());
+            let kept = &found[0][..found[0].len() - found["value"].len() - rest.len()];
             if is_harmless(name, &found["value"]) {
                 found[0].to_owned()
             } else {
-                format!("{kept}{MASK}")
+                format!("{kept}{MASK}{rest}")
             }
         };
         text = assignment.replace_all(&text, mask).into_owned();
@@ -90,6 +93,7 @@ mod tests {
         for (text, expected) in [
             ("ENV DB_PASSWORD=hunter2 PORT=80", "ENV DB_PASSWORD=*** PORT=80"),
             ("ENV PGPASSWORD=\"two words\"", "ENV PGPASSWORD=***"),
+            ("RUN echo 'root:abc' | chpasswd", "RUN echo 'root:***' | chpasswd"),
             ("ENV API_TOKEN two words", "ENV API_TOKEN ***"),
             ("RUN |1 npm_token=abc /bin/sh -c npm ci", "RUN |1 npm_token=*** /bin/sh -c npm ci"),
             (
