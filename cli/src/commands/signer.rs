@@ -148,20 +148,17 @@ pub(crate) async fn run(session: &Session, command: SignerCommand) -> Result<Exi
     Ok(Exit::Ok)
 }
 
-async fn add(
-    session: &Session,
-    AddArgs { name, mut flags, output }: AddArgs,
-) -> Result<(), Failure> {
-    let read =
-        |flags: &SignerFlags| flags.read(&name)?.ok_or_else(|| Failure::usage(METHOD_MISSING));
-    read(&flags)?;
+async fn add(session: &Session, AddArgs { name, flags, output }: AddArgs) -> Result<(), Failure> {
+    let mut signer = flags.read(&name)?.ok_or_else(|| Failure::usage(METHOD_MISSING))?;
 
     let client = session.client()?;
     let known = client.call(ListSigners {}).await?.signers.into_iter().find(|it| it.name == name);
+    let known = known.and_then(|known| attestation::Signer::try_from(known).ok());
 
     // Rotating a key must not change what it is trusted for.
-    flags.trusted_for = flags.trusted_for.or_else(|| known.as_ref()?.trusted_for.clone());
-    let signer = read(&flags)?;
+    if let Some(known) = known.as_ref().filter(|_| flags.trusted_for.is_none()) {
+        signer.trusted_for.clone_from(&known.trusted_for);
+    }
 
     if known.as_ref().is_some_and(|known| known.require_log) && !flags.require_log {
         session.ui.warn(&format!(
@@ -169,7 +166,7 @@ async fn add(
              keep the requirement"
         ));
     }
-    if known.is_some_and(|known| attestation::Signer::try_from(known).as_ref() != Ok(&signer)) {
+    if known.is_some_and(|known| known != signer) {
         session.confirm(&format!("replace signer {name} and verify its signatures again?"))?;
     }
     let added = client.call(PutSigner { signer: name, body: signer.into() }).await?;

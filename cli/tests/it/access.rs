@@ -58,10 +58,9 @@ fn an_integration_prints_what_to_set_where() {
     let account = json!({"name": "harbor", "type": "user", "state": "enabled",
         "created_at": "2026-01-01T00:00:00Z", "last_updated": "2026-01-01T00:00:00Z"});
     let stub = Stub::new(vec![
-        ("POST /v2/accounts/harbor/users", 200, user.to_string()),
+        ("POST /kedge/v1/accounts/harbor/users", 200, user.to_string()),
         ("POST /v2/accounts", 200, account.to_string()),
         ("DELETE /v2/", 204, String::new()),
-        ("POST /v2/rbac-manager", 200, json!({"username": "harbor"}).to_string()),
         ("PUT /kedge/v1/roles/harbor-scanner", 200, "{}".to_owned()),
         key(),
     ]);
@@ -69,12 +68,8 @@ fn an_integration_prints_what_to_set_where() {
     for line in ["ANCHORE_USERNAME=_api_key\n", "ANCHORE_PASSWORD=kedge_value\n"] {
         assert!(run.stdout.contains(line), "{}", run.stdout);
     }
-    let lines: Vec<String> = stub.requests().into_iter().map(|request| request.line).collect();
-    let taken =
-        "DELETE /v2/rbac-manager/roles/full-control/members?domain_name=harbor&username=harbor";
-    assert!(lines.iter().any(|line| line == taken), "{lines:?}");
-    let granted = "POST /v2/rbac-manager/roles/harbor-scanner/members";
-    assert!(lines.iter().any(|line| line == granted), "{lines:?}");
+    let created = stub.requests().into_iter().find(|it| it.line.ends_with("/harbor/users"));
+    assert!(created.unwrap().body.contains(r#""role":"harbor-scanner""#));
     let ecs = home(&stub).ok(&["integration", "create", "ecs", "--in", "harbor"]).stdout;
     assert!(ecs.contains("  account: \"harbor\"\n  user: _api_key\n"), "{ecs}");
     assert!(ecs.starts_with("# ~/.anchore-ecs-inventory.yaml "), "where it looks: {ecs}");
@@ -90,16 +85,15 @@ fn a_second_cluster_of_an_account_gets_a_user_of_its_own() {
         ("GET /v2/accounts/a/users/kubernetes-a-2", 404, "{}".to_owned()),
         ("GET /v2/accounts/a/users/kubernetes-a", 200, user.to_string()),
         ("GET /v2/accounts/a", 200, account.to_string()),
-        ("POST /v2/accounts/a/users", 200, user.to_string()),
+        ("POST /kedge/v1/accounts/a/users", 200, user.to_string()),
         ("DELETE /v2/", 204, String::new()),
-        ("POST /v2/rbac-manager", 200, json!({"username": "kubernetes-a-2"}).to_string()),
         key(),
     ]);
     let printed = home(&stub).ok(&["integration", "create", "kubernetes", "--in", "a"]).stdout;
     let sent = stub.requests().into_iter().filter(|request| request.line.starts_with("POST "));
     let bodies = sent.map(|request| serde_json::from_str::<Value>(&request.body).unwrap());
     let names: Vec<Value> = bodies.map(|body| body["username"].clone()).collect();
-    assert_eq!(names, vec![json!("kubernetes-a-2"); 3], "user, role and key");
+    assert_eq!(names, vec![json!("kubernetes-a-2"); 2], "user and key");
 
     assert!(printed.contains("kubeconfig.cluster"), "{printed}");
     let selectors = printed.lines().find_map(|line| line.strip_prefix("#   \"policySelectors\": "));
@@ -118,7 +112,7 @@ fn a_username_taken_in_another_account_is_skipped() {
         ("GET /v2/accounts/a/users/ecs-a-3", 403, "{}".to_owned()),
         ("GET /v2/accounts/a/users/", 404, "{}".to_owned()),
         ("GET /v2/accounts/a", 200, account.to_string()),
-        ("POST /v2/accounts/a/users", 400, taken.to_string()),
+        ("POST /kedge/v1/accounts/a/users", 400, taken.to_string()),
     ]);
     let create = ["integration", "create", "ecs", "--in", "a"];
     assert_ne!(home(&stub).run(&create).code, 0);
@@ -139,36 +133,7 @@ fn created_user(route: &'static str, account: &str, role: &str) -> StubResponse 
 }
 
 #[test]
-fn an_integration_key_in_admin_is_limited_or_not_created() {
-    let time = "2026-01-01T00:00:00Z";
-    let account = json!({"name": "admin", "type": "admin", "state": "enabled",
-        "created_at": time, "last_updated": time});
-    let node = |key: StubResponse| {
-        Stub::new(vec![
-            ("GET /v2/accounts/admin", 200, account.to_string()),
-            created_user("POST /v2/accounts/admin/users", "admin", "full-control"),
-            ("DELETE /v2/", 204, String::new()),
-            ("POST /v2/rbac-manager", 200, json!({"username": "bob"}).to_string()),
-            key,
-        ])
-    };
-    let create = ["integration", "create", "ci", "--in", "admin", "--name", "bob"];
-    let stub = node(key());
-    home(&stub).ok(&create);
-    let sent: Value = serde_json::from_str(&stub.requests().last().unwrap().body).unwrap();
-    assert_eq!((&sent["account_only"], &sent["scope"]), (&json!(true), &json!("image-analyzer")));
-
-    let text = "this operation requires cluster version 10, but the cluster has version 9; finalize the upgrade first";
-    let error = json!({"message": text, "httpcode": 409, "code": 409, "error_type": "Conflict",
-        "detail": {"error_codes": []}});
-    let stub = node(("POST /kedge/v1/api-keys", 409, error.to_string()));
-    let refused = home(&stub).run(&create);
-    assert!(refused.code != 0 && refused.stderr.contains("another account"), "{}", refused.stderr);
-    assert_eq!(stub.requests().last().unwrap().line, "DELETE /v2/accounts/admin/users/bob");
-}
-
-#[test]
-fn an_integration_user_is_deleted_when_its_role_is_refused() {
+fn an_integration_user_is_deleted_when_its_key_is_refused() {
     let time = "2026-01-01T00:00:00Z";
     let account = json!({"name": "a", "type": "user", "state": "enabled",
         "created_at": time, "last_updated": time});
@@ -176,13 +141,18 @@ fn an_integration_user_is_deleted_when_its_role_is_refused() {
         "error_type": "Forbidden", "detail": {"error_codes": []}});
     let stub = Stub::new(vec![
         ("GET /v2/accounts/a", 200, account.to_string()),
-        created_user("POST /v2/accounts/a/users", "a", "full-control"),
+        created_user("POST /kedge/v1/accounts/a/users", "a", "image-analyzer"),
         ("DELETE /v2/", 204, String::new()),
-        ("POST /v2/rbac-manager", 403, refusal.to_string()),
+        ("POST /kedge/v1/api-keys", 403, refusal.to_string()),
     ]);
+
     let refused = home(&stub).run(&["integration", "create", "ci", "--in", "a", "--name", "bob"]);
     assert_eq!(refused.code, 4, "{}", refused.stderr);
-    assert_eq!(stub.requests().last().unwrap().line, "DELETE /v2/accounts/a/users/bob");
+
+    let mut requests = stub.requests();
+    assert_eq!(requests.pop().unwrap().line, "DELETE /v2/accounts/a/users/bob");
+    let sent: Value = serde_json::from_str(&requests.pop().unwrap().body).unwrap();
+    assert_eq!((&sent["account_only"], &sent["scope"]), (&json!(true), &json!("image-analyzer")));
 }
 
 #[test]
@@ -197,11 +167,7 @@ fn a_source_is_not_added_from_an_unrecognized_file() {
 
 #[test]
 fn a_new_user_gets_the_chosen_role_and_the_grant_is_printed() {
-    let stub = Stub::new(vec![
-        created_user("POST /kedge/v1/accounts/a/users", "a", "read-only"),
-        created_user("POST /v2/accounts/a/users", "a", "full-control"),
-        created_user("POST /v2/accounts/admin/users", "admin", "full-control"),
-    ]);
+    let stub = Stub::new(vec![created_user("POST /kedge/v1/accounts/a/users", "a", "read-only")]);
     let add = |arguments: &[&str], password: &str| {
         let command = [&["user", "add", "bob", "--password-stdin"], arguments].concat();
         home(&stub).run_with(&command, password.as_bytes())
@@ -214,14 +180,9 @@ fn a_new_user_gets_the_chosen_role_and_the_grant_is_printed() {
     let sent: Value = serde_json::from_str(&stub.requests()[0].body).unwrap();
     assert_eq!(sent["role"], "read-only");
 
-    // Existing scripts keep working.
-    let script = add(&["--in", "a"], "123456");
-    assert_eq!(script.code, 0, "{}", script.stderr);
-    for text in ["too short", "granted bob full-control in a (the default"] {
-        assert!(script.stderr.contains(text), "{}", script.stderr);
-    }
-    let member = add(&["--in", "admin"], "x7#Kq9!vTz2m");
-    assert!(member.stderr.contains("full access to every account"), "{}", member.stderr);
+    assert_eq!(add(&["--in", "a"], "123456").code, 64);
+    assert_eq!(add(&["--in", "a"], "x7#Kq9!vTz2m").code, 0);
+    assert!(!stub.requests()[1].body.contains("role"));
 }
 
 fn provider() -> Value {

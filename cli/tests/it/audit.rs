@@ -136,18 +136,6 @@ fn an_export_ends_with_a_checkpoint_and_is_verified_with_the_key_of_the_node() {
 }
 
 #[test]
-fn an_older_node_gives_an_unsigned_export_with_a_warning() {
-    let stub = Stub::new(vec![
-        ("GET /kedge/v1/audit/", 404, "{}".to_owned()),
-        ("GET /kedge/v1/audit?after=0", 200, json!({"records": chain(&[1], "ann")}).to_string()),
-        ("GET /kedge/v1/audit?after=1", 200, json!({"records": []}).to_string()),
-    ]);
-    let run = logged_in(&stub).ok(&["audit", "export"]);
-    assert!(run.stdout.lines().count() == 1 && run.stderr.contains("unsigned"), "{run:?}");
-    assert_ne!(logged_in(&stub).run(&["audit", "verify"]).code, 0);
-}
-
-#[test]
 fn a_search_continues_after_an_empty_page() {
     let stub = Stub::new(vec![
         ("GET /kedge/v1/audit?before=9", 200, json!({"records": chain(&[2], "ann")}).to_string()),

@@ -243,6 +243,7 @@ fn a_login_may_name_several_nodes() {
     let user = json!({"username": "admin", "account_name": "admin", "type": "native",
         "created_at": "2026-01-01T00:00:00Z", "last_updated": "2026-01-01T00:00:00Z"});
     let stub = Stub::new(vec![
+        crate::node::cli_session(),
         ("GET /v2/user", 200, user.to_string()),
         ("GET /v2/images", 200, json!({"items": []}).to_string()),
     ]);
@@ -252,7 +253,7 @@ fn a_login_may_name_several_nodes() {
     let run = home.run_with(&arguments, b"canary-2\n");
     assert_eq!(run.code, 0, "{run:?}");
     home.ok(&["image", "list"]);
-    assert_eq!(stub.requests().len(), 2);
+    assert_eq!(stub.requests().len(), 3);
     let saved = home.ok(&["context", "list", "-o", "json"]).json();
     assert_eq!(saved["items"][0]["url"], list);
 }

@@ -76,8 +76,8 @@ async fn a_key_for_an_account_is_valid_only_there() {
     admin.ok("account add shop");
     admin.ok("account add bank");
 
-    let key = admin.ok("key add ci --account shop").stdout;
-    let job = Terminal::new(&node, &[("KEDGE_API_KEY", key.trim())]);
+    let key = admin.ok("key add ci --account shop -o json").json();
+    let job = Terminal::new(&node, &[("KEDGE_API_KEY", key["value"].as_str().unwrap())]);
 
     job.ok("image list");
     job.ok("--account shop image list");
@@ -153,7 +153,7 @@ async fn an_export_shows_each_changed_field_and_detects_its_forgery() {
     let changes: Vec<Value> =
         records.flat_map(|it| it["changes"].as_array().cloned().unwrap_or_default()).collect();
 
-    let weakened = json!({"object": "finding settings in admin", "field": "require_approval",
+    let weakened = json!({"object": "finding settings in admin", "field": "requires_approval",
         "before": "true", "after": "false"});
     assert!(changes.contains(&weakened), "{changes:?}");
     assert!(export.contains("(new secret)") && !export.contains(CANARY), "{export}");
@@ -238,7 +238,7 @@ async fn no_result_contains_the_credentials_of_an_image_or_project() {
         crate::fixtures::put(&admin.0.path("project"), path, text);
     }
     let formats = ["json", "cyclonedx-json", "spdx-json"];
-    let local = formats.map(|format| format!("sbom dir:project -o {format}"));
+    let local = formats.map(|format| format!("sbom generate dir:project -o {format}"));
     let stored = ["dockerfile", "docker_history"].map(|it| format!("image metadata {tag} -t {it}"));
     for line in local.into_iter().chain(stored) {
         let Run { stdout, stderr, .. } = admin.ok(&line);

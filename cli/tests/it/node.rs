@@ -47,9 +47,16 @@ pub(crate) fn home(stub: &Stub) -> Home {
     home
 }
 
+pub(crate) fn cli_session() -> crate::stub::StubResponse {
+    let session = json!({"username": "admin", "account": "admin", "token": "kedgelogin_canary",
+        "expires_at": "2999-01-01T00:00:00Z"});
+    ("POST /kedge/v1/cli-sessions", 200, session.to_string())
+}
+
 #[test]
-fn login_keeps_the_password_private_and_logout_forgets_it() {
-    let stub = Stub::new(vec![user(), ("GET /v2/images", 200, json!({"items": []}).to_string())]);
+fn login_keeps_its_token_private_and_logout_forgets_it() {
+    let images = ("GET /v2/images", 200, json!({"items": []}).to_string());
+    let stub = Stub::new(vec![cli_session(), user(), images]);
     let home = Home::new();
     let arguments =
         ["login", &stub.url, "--username", "admin", "--password-stdin", "--name", "lab"];
@@ -57,10 +64,8 @@ fn login_keeps_the_password_private_and_logout_forgets_it() {
     assert_eq!(run.code, 0, "{run:?}");
     let file = home.path(".config/kedge/config.toml");
     assert_eq!(std::fs::metadata(&file).unwrap().permissions().mode() & 0o777, 0o600);
-    // base64 of admin:canary-2
-    assert!(stub.requests()[0].headers.contains("Basic YWRtaW46Y2FuYXJ5LTI="));
+    assert!(stub.requests()[0].body.contains(r#""canary-2""#));
     home.ok(&["image", "list"]);
-    assert!(stub.requests()[1].headers.contains("Basic YWRtaW46Y2FuYXJ5LTI="));
     let list = home.ok(&["context", "list", "-o", "json"]);
     for text in [&run.stdout, &run.stderr, &list.stdout, &list.stderr] {
         assert!(!text.contains("canary"), "{text}");
@@ -74,7 +79,7 @@ fn login_keeps_the_password_private_and_logout_forgets_it() {
 
 #[test]
 fn a_wrong_password_is_not_saved() {
-    let stub = Stub::new(vec![("GET /v2/user", 401, refusal(401, "unauthorized", "UNAUTHORIZED"))]);
+    let stub = Stub::new(vec![("POST ", 401, refusal(401, "unauthorized", "UNAUTHORIZED"))]);
     let home = Home::new();
     let arguments = ["login", &stub.url, "--username", "admin", "--password-stdin"];
     let run = home.run_with(&arguments, b"canary-3");

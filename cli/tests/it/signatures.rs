@@ -145,10 +145,11 @@ fn only_verified_documents_change_findings() {
     let sbom = json!({"bomFormat": "CycloneDX", "specVersion": "1.6", "components": [added]});
     it.attest("cyclonedx", sbom, 0, "");
     for (key, expected, line) in [
-        ("ci", (3, 1), "verified vex (command-line)"),
-        ("other", (2, 0), "unverified vex (not used)"),
+        ("ci.pub --trusted-for sbom,vex", (3, 1), "verified vex (command-line)"),
+        ("ci.pub", (3, 0), "unverified vex (not used)"),
+        ("other.pub", (2, 0), "unverified vex (not used)"),
     ] {
-        it.expect(&format!("scan IMAGE --key {key}.pub -o table -o json=scan.json"), 0, line);
+        it.expect(&format!("scan IMAGE --key {key} -o table -o json=scan.json"), 0, line);
         let scan: Value =
             serde_json::from_slice(&fs::read(it.home.path("scan.json")).unwrap()).unwrap();
         let package_count = scan["sbom"]["packageCount"].as_u64().unwrap();
@@ -163,7 +164,7 @@ fn vex_statements_that_do_not_apply_are_reported() {
         json!({"@context": "https://openvex.dev/ns/v0.2.0", "statements": [
             {"vulnerability": "CVE-2030-0001", "products": products, "status": "not_affected"}]})
     };
-    let scan = || it.expect("scan IMAGE --key ci.pub -o json", 0, "");
+    let scan = || it.expect("scan IMAGE --key ci.pub --trusted-for vex -o json", 0, "");
     it.attest("openvex", vex(&["shop"]), 0, "kedge cannot apply");
     it.attest("openvex", vex(&["pkg:docker/app@2"]), 0, "");
     it.expect_with(

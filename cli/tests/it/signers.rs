@@ -48,7 +48,7 @@ fn replacing_a_key_needs_confirmation_and_deleting_names_the_policies() {
 }
 
 #[test]
-fn replacing_a_limited_signer_requires_its_kinds() {
+fn a_replaced_signer_keeps_its_kinds_unless_they_are_named() {
     let key = SigningKey::generate().unwrap().public_key_pem();
     let signer = json!({"name": "ci", "public_key": key, "trusted_for": ["vex"]});
     let stub = Stub::new(vec![
@@ -57,10 +57,11 @@ fn replacing_a_limited_signer_requires_its_kinds() {
     ]);
     let home = home(&stub);
     let add = ["signer", "add", "ci", "--key", "-", "--yes", "--trusted-for", "vex,sbom,vex"];
-    assert!(home.run_with(&add[..6], key.as_bytes()).stderr.contains("--trusted-for vex"));
-    assert_eq!(home.run_with(&add, key.as_bytes()).code, 0);
-    let sent: Value = serde_json::from_str(&stub.requests().last().unwrap().body).unwrap();
-    assert_eq!(sent["trusted_for"], json!(["sbom", "vex"]));
+    for (arguments, kinds) in [(&add[..6], json!(["vex"])), (&add, json!(["sbom", "vex"]))] {
+        assert_eq!(home.run_with(arguments, key.as_bytes()).code, 0);
+        let sent: Value = serde_json::from_str(&stub.requests().last().unwrap().body).unwrap();
+        assert_eq!(sent["trusted_for"], kinds);
+    }
 }
 
 fn node(status: u16, signatures: &Value) -> Stub {

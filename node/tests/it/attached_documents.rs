@@ -35,7 +35,10 @@ impl Fixture {
         let (digest, tag) = (debian().manifest.digest, registry.push("mirror/app", "1", &debian()));
         node.analyze(&tag).await;
         let fixture = Self { node, registry, key: SigningKey::generate().unwrap(), digest, tag };
-        fixture.node.admin.put(SIGNER, &json!({"public_key": fixture.key.public_key_pem()})).await;
+
+        let kinds = ["signature", "sbom", "vex"];
+        let signer = json!({"public_key": fixture.key.public_key_pem(), "trusted_for": kinds});
+        fixture.node.admin.put(SIGNER, &signer).await;
         fixture
     }
 

@@ -211,8 +211,8 @@ async fn a_new_user_is_read_only_unless_another_role_is_chosen() {
     let page = node.admin.get("/console/access").await.text;
     assert!(page.contains("<option value=\"read-only\" selected>"), "{page}");
     for (name, role, tag, status) in [
-        ("dan", "read-only", ">Limited<", StatusCode::FORBIDDEN),
-        ("eve", "full-control", ">Administrator<", StatusCode::OK),
+        ("dan", "full-control", "full-control in admin", StatusCode::FORBIDDEN),
+        ("eve", "administrator", ">Administrator<", StatusCode::OK),
     ] {
         let user = [("username", name), ("password", "x7#Kq9!vTz2m"), ("role", role)];
         let fields = [[("action", "add-user"), ("account", "admin")].as_slice(), &user].concat();

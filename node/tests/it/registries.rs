@@ -234,6 +234,7 @@ async fn only_operators_say_who_sees_the_role_of_the_machine() {
         asking(&ecr)(config);
         config.work.registries.allow_awsecr_iam_auto = true;
         config.work.registries.identity_accounts = vec!["team".into()];
+        config.work.allowed_networks = vec!["127.0.0.0/8".into()];
     })
     .await;
     node.admin.post("/v2/accounts", &json!({"name": "team"})).await;

@@ -416,7 +416,7 @@ mod tests {
         assert!(!Role::PolicyEditor.permits(Permission::CreateRegistry));
         assert!(Role::VulnAnnotatorEditor.permits(Permission::DeleteVulnAnnotation));
         assert!(!Role::VulnAnnotatorViewer.permits(Permission::CreateVulnAnnotation));
-        for role in Role::ALL {
+        for role in Role::ALL.iter().filter(|role| **role != Role::Administrator) {
             for permission in
                 Permission::ALL.iter().filter(|permission| permission.is_system_wide())
             {

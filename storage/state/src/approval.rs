@@ -227,10 +227,11 @@ pub(crate) fn protects_tag(work: &Work<'_, '_>, image: &Image, command: &AddImag
     if work.knows(REPOSITORY_LEVEL) {
         let tags =
             row::all::<Tag>(&work.txn, &row::at::repository_tags(account, registry, repository))?;
-        history.extend(tags.into_iter().filter_map(|tag| tag.history.first().copied()));
+        history.extend(tags.into_iter().flat_map(|tag| tag.history));
     }
 
-    for (digest, _) in history {
+    let digests: std::collections::BTreeSet<Digest> = history.into_iter().map(|it| it.0).collect();
+    for digest in digests {
         let result = image::brief(&work.txn, account, &digest)?.and_then(|image| image.result);
         if result.is_some_and(|result| !result.is_imported()) {
             return Ok(true);

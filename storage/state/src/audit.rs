@@ -365,10 +365,7 @@ fn subject_of(change: &Entity) -> String {
             limited_user::Change::Create { name } | limited_user::Change::CreateIn { name, .. },
         )
         | Entity::Worker(kedge_model::worker::Change::CreateKey { name, .. }) => name.clone(),
-        Entity::Trust(trust::Change::Put { rule, .. }) => rule.name.clone(),
-        Entity::Trust(trust::Change::Delete { name } | trust::Change::RecordOwner { name, .. }) => {
-            name.clone()
-        }
+        Entity::Trust(change) => of_trust(change),
         Entity::Archive(change) => of_archive(change),
         Entity::Retention(change) => of_retention(change),
         Entity::Signature(change) => of_signature(change),
@@ -422,6 +419,13 @@ fn subject_of(change: &Entity) -> String {
         | Entity::Backup(_)
         | Entity::FeedSync(_)
         | Entity::Day(_) => String::new(),
+    }
+}
+
+fn of_trust(change: &trust::Change) -> String {
+    match change {
+        trust::Change::Put { rule, .. } => rule.name.clone(),
+        trust::Change::Delete { name } | trust::Change::RecordOwner { name, .. } => name.clone(),
     }
 }
 

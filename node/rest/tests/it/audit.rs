@@ -25,7 +25,7 @@ async fn a_period_has_its_records_although_some_were_written_late() {
         (attempt, second.to_string())
     };
     let change = Change::Record([5, 11, 25, 1, 2, 3, 4, 12, 30].map(attempt).into());
-    world.app.handle().propose(Caller::Node(NodeId(1)), change.into()).await.unwrap();
+    world.app.system().handle().propose(Caller::Node(NodeId(1)), change.into()).await.unwrap();
 
     let period = "since=1970-01-01T00:00:10Z&until=1970-01-01T00:00:20Z";
     for (route, expected) in [("audit", "11 12"), ("audit/export", "11 25 1 2 3 4 12")] {

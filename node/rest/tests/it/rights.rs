@@ -133,8 +133,8 @@ async fn check_requests(world: &World, entry: &Value, (user, secret): (&str, &st
 
 /// Compares an entry of the access review with the roles in the list of users.
 async fn check_roles(world: &World, entry: &Value) {
-    let path = format!("/v2/accounts/{}/users/{}", text(&entry["account"]), text(&entry["name"]));
-    let user = world.get(&path, ADMIN).await.expect(200).json();
+    let users = world.get("/v2/accounts/users", ADMIN).await.expect(200).json();
+    let user = items(&users["items"]).iter().find(|it| it["username"] == entry["name"]).unwrap();
 
     let shown: BTreeSet<&str> =
         items(&user["unified_roles"]).iter().map(|it| text(&it["role_name"])).collect();

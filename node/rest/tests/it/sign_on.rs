@@ -250,18 +250,14 @@ async fn allowed_domains_apply_until_they_are_removed() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn new_users_in_admin_cause_warnings() {
+async fn a_new_user_of_admin_has_only_the_roles_of_their_groups() {
     let all = start().await;
-    for (account, has_warning, finding) in [
-        ("admin", true, "corp: every new user becomes an administrator"),
-        ("team-a", false, "existing SSO administrators: 1"),
-    ] {
-        let mut body = settings(&all.1);
-        body["new_users"] = json!(account);
-        let stored = all.0.send("PUT", PLACE, ADMIN, &body).await.expect(200);
-        assert_eq!(stored.text.contains("becomes an administrator"), has_warning);
-        log_in(&all, ("ann", "1"), |_| {}).await.expect(200);
-        let doctor = all.0.get("/kedge/v1/system/doctor", ADMIN).await.expect(200);
-        assert!(doctor.text.contains(finding), "{}", doctor.text);
+    let mut body = settings(&all.1);
+    body["new_users"] = json!("admin");
+    all.0.send("PUT", PLACE, ADMIN, &body).await.expect(200);
+
+    let session = log_in(&all, ("ann", "1"), |_| {}).await.expect(200);
+    for path in ["/v2/images", "/v2/accounts"] {
+        with_cookie(&all.0, &session, "GET", path).await.expect(403);
     }
 }

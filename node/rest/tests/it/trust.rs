@@ -166,7 +166,7 @@ async fn a_rule_cannot_admit_strangers_or_gain_other_credentials() {
     ] {
         site.put("/kedge/v1/trust-rules/other", &changes).await.expect(400);
     }
-    site.put("/kedge/v1/trust-rules/alice", &json!({})).await.expect(409);
+    site.put("/kedge/v1/trust-rules/alice", &json!({})).await.expect(400);
 
     let password = json!({"type": "password", "value": PASSWORD});
     let path = "/v2/accounts/team-a/users/shop-ci/credentials";

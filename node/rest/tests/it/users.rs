@@ -63,7 +63,7 @@ async fn a_refused_request_leaves_no_user() {
     world.send("POST", USERS, ALICE, &json!({"username": "carol"})).await.expect(400);
     let body = json!({"username": "carol", "idp_name": "sso", "role": "read-only"});
     let refused = world.send("POST", "/kedge/v1/accounts/admin/users", ADMIN, &body).await;
-    assert!(refused.expect(400).text.contains("full access"));
+    refused.expect(404);
 
     // The name is still free, and the released route keeps its rules.
     let body = json!({"username": "carol", "password": "123456"});

@@ -344,10 +344,12 @@ impl World {
         };
         // Do not contact the registries that tests store.
         let registries = RegistryOptions { check_logins: false, ..RegistryOptions::default() };
+        // Tenants use mocks on this machine.
+        let allowed_networks = vec!["127.0.0.0/8".to_owned()];
         let system = System::start(Parts {
             handle,
             vault,
-            options: Work { feeds, registries, ..Work::default() },
+            options: Work { feeds, registries, allowed_networks, ..Work::default() },
             cache_dir: dir.path().join("cache"),
         });
         let app_options = kedge_app::options::Options { feed_sync_wait_s: 0, ..Default::default() };

@@ -99,13 +99,14 @@ async fn buttons_that_a_role_cannot_use_are_hidden() {
     let (node, _registry, ann) = node_with_member().await;
     let text = ann.get("/console/findings").await.text;
     assert!(text.contains(">Accept risk<") && !text.contains("Save view</button>"), "{text}");
+    assert!(ann.get("/console/assets").await.text.contains("<b>Upload SBOM</b>"));
     for (role, is_shown) in [("read-only", false), ("read-write", true)] {
         let grant = json!({"username": "ann", "role": role, "account": "admin"});
         node.admin.post("/kedge/v1/role-members", &grant).await;
         for (path, label) in [
             ("/console/assets", "Analyze again</button>"),
             ("/console/assets", "Delete</button>"),
-            ("/console/assets", "<b>Upload SBOM</b>"),
+            ("/console/assets", "<b>Watch repositories</b>"),
         ] {
             let answer = ann.get(path).await;
             assert_is_page(path, &answer);

@@ -190,7 +190,7 @@ async fn every_template_covers_sources_for_callers_who_may_list_them() {
     put(&fixture.node.admin, "/kedge/v1/roles/reporter", &role).await;
     let admin = &fixture.add_account("acme").await;
     let reporter = fixture.add_user("acme", "reporter", "reporter").await;
-    fixture.add_registry(admin).await;
+    fixture.add_registry(&fixture.node.admin.acting_in("acme")).await;
     fixture.add_image_as(admin, "shop/web", &python_image(&[DJANGO, FLASK])).await;
     let source = Upload { host: "git.example.com", name: "api", version: "1", packages: &[FLASK] };
     upload(admin, &source).await;

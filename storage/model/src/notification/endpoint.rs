@@ -253,7 +253,7 @@ const DEFAULT_EVENTS: [(&str, Option<EventLevel>); 8] = [
 const DEFAULT_EVENTS_MIN: usize = 5;
 
 impl Selector {
-    /// Returns the selectors of an endpoint for which nobody chose events, without IDs.
+    /// Returns the selectors of an endpoint whose events were not chosen, without IDs.
     pub fn defaults() -> impl Iterator<Item = Self> {
         DEFAULT_EVENTS.into_iter().map(|(event, level)| Self {
             id: String::new(),
@@ -265,7 +265,7 @@ impl Selector {
         })
     }
 
-    /// Returns true if nobody chose these selectors.
+    /// Returns true if these selectors were not chosen.
     #[must_use]
     pub fn are_defaults(selectors: &[Self]) -> bool {
         let is_default = |it: &Self| {

@@ -10,12 +10,14 @@ use crate::world::{World, add_image, node, user};
 use kedge_artifact::digest::Digest;
 use kedge_artifact::time::Timestamp;
 use kedge_model::account::{AccountState, Role};
+use kedge_model::audit::{Audited, Origin};
 use kedge_model::command::{AddImage, Command, PutDriver, PutVex, Response, entities};
 use kedge_model::day;
 use kedge_model::feed::{DriverReport, DriverSettings};
 use kedge_model::limits::{DAYS_KEPT_MAX, IMAGE_TAGS_MAX, TAG_HISTORY_MAX};
 use kedge_model::session;
 use kedge_model::tokens::{AccountName, RequestId};
+use kedge_model::trust::{self, ClaimCondition, TrustRule};
 use kedge_state::{apply, blobs, decode_entry, encode_entry, row};
 use kedge_storage::keyspaces::{Keyspace, Owner};
 use kedge_storage::kv::{Kv, Page, Txn, View};
@@ -25,6 +27,29 @@ use std::collections::BTreeSet;
 /// Builds a cluster with a row of every kind. Rows that can belong to an account belong to `acme`,
 /// and each document has distinct bytes. Add new kinds last, so that earlier rows keep their bytes.
 pub(crate) fn full() -> World {
+    let mut world = full_27();
+    world.raise_to(28);
+
+    let condition = ClaimCondition { claim: "repository".into(), pattern: "acme/*".into() };
+    let rule = TrustRule {
+        name: "acme-ci".into(),
+        issuer: "https://issuer.example".into(),
+        audience: "https://kedge.example".into(),
+        conditions: vec![condition],
+        ..TrustRule::default()
+    };
+    let (rule, role) = (Box::new(rule), "read-only".into());
+    let put = trust::Change::Put { rule, account: "acme".into(), role, team: None };
+
+    // The record pins the form of changed fields.
+    let origin = Origin { operation: "put_trust_rule".into(), ..Origin::default() };
+    let audited = Audited { origin, command: put.into() };
+    world.ok(crate::decisions::admin(), Command::Audited(Box::new(audited)));
+    world
+}
+
+/// Like `full`, for cluster version 27.
+fn full_27() -> World {
     let mut world = full_23();
     (24..=27).for_each(|level| world.raise_to(level));
     crate::exposure::fill(&mut world);
@@ -333,13 +358,20 @@ fn rows_of_version_23_keep_their_bytes() {
     assert_golden(&full_23(), "rows-v23.txt");
 }
 
+#[test]
+fn rows_of_version_27_keep_their_bytes() {
+    assert_golden(&full_27(), "rows-v27.txt");
+}
+
 /// A difference here is a change to the on-disk format, which needs a new version with a migration.
 /// `UPDATE_GOLDEN=1` adds new rows to the file.
 #[test]
 fn every_kind_keeps_its_bytes() {
-    let world = full();
+    // An upgrade deletes the rows of some kinds.
+    let (earlier, world) = (full_27(), full());
     for kind in row::kinds() {
-        let is_there = !world.kv.prefix(&[kind.keyspace as u8], 1).unwrap().is_empty();
+        let has_row = |it: &World| !it.kv.prefix(&[kind.keyspace as u8], 1).unwrap().is_empty();
+        let is_there = has_row(&earlier) || has_row(&world);
         assert!(is_there, "add a row of kind '{}' to full()", kind.name);
     }
     for keyspace in Keyspace::ALL.iter().filter(|it| it.owner() == Owner::Reserved) {
@@ -347,10 +379,10 @@ fn every_kind_keeps_its_bytes() {
         assert!(found.is_empty(), "{keyspace:?} is in use: who owns its rows?");
     }
     if std::env::var_os("UPDATE_GOLDEN").is_some() {
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/testdata/rows-v27.txt");
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/testdata/rows-v28.txt");
         std::fs::write(path, rows(&world, Keyspace::ALL)).unwrap();
     }
-    assert_golden(&world, "rows-v27.txt");
+    assert_golden(&world, "rows-v28.txt");
 }
 
 /// The second store receives the log as bytes, in batches.

@@ -102,7 +102,7 @@ pub(in crate::findings) fn check_approver(
     caller: &Identity,
     requesters: &[&str],
 ) -> Result<(), AppError> {
-    // Whoever can change a pipeline can act as its user.
+    // A person who can change a pipeline can act as its user.
     if cx.handle().read(|view| kedge_state::trust::get(view, &caller.user))?.is_some() {
         let text = "a pipeline cannot approve requests; approve with your own login";
         return Err(Rejection::new(RejectionCode::Forbidden, text).into());
