@@ -153,6 +153,7 @@ async fn add(session: &Session, AddArgs { name, flags, output }: AddArgs) -> Res
 
     let client = session.client()?;
     let known = client.call(ListSigners {}).await?.signers.into_iter().find(|it| it.name == name);
+    let required_log = known.as_ref().is_some_and(|known| known.require_log);
     let known = known.and_then(|known| attestation::Signer::try_from(known).ok());
 
     // Rotating a key must not change what it is trusted for.
@@ -160,7 +161,7 @@ async fn add(session: &Session, AddArgs { name, flags, output }: AddArgs) -> Res
         signer.trusted_for.clone_from(&known.trusted_for);
     }
 
-    if known.as_ref().is_some_and(|known| known.require_log) && !flags.require_log {
+    if required_log && !flags.require_log {
         session.ui.warn(&format!(
             "signer {name} will no longer require a transparency log entry; pass --require-log to \
              keep the requirement"

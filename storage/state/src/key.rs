@@ -238,6 +238,7 @@ fn check_free(work: &Work<'_, '_>, user: &str, name: &str) -> Result<()> {
 }
 
 fn create(work: &mut Work<'_, '_>, key: ApiKey) -> Result<Answer> {
+    crate::trust::check_may_have_secret(work, &key.user)?;
     check_free(work, &key.user, &key.name)?;
     if key.expires_at <= work.at() || key.expires_at > work.at().plus_ms(KEY_MS_MAX) {
         let days = KEY_MS_MAX / 86_400_000;

@@ -119,6 +119,14 @@ fn grant(
     }
 }
 
+/// Rejects a password or key for a rule's user, which would bypass the rule.
+pub(crate) fn check_may_have_secret(work: &Work<'_, '_>, name: &str) -> Result<()> {
+    if get(&work.txn, name)?.is_some() {
+        return reject(RejectionCode::Invalid, message::trust_rule_has_no_secret(&name));
+    }
+    Ok(())
+}
+
 /// Deletes the rule of a deleted user.
 pub(crate) fn forget_user(work: &mut Work<'_, '_>, name: &str) -> Result<()> {
     if get(&work.txn, name)?.is_some() {

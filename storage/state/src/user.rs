@@ -106,6 +106,8 @@ pub(crate) fn set_password(
     if password_hash != NO_PASSWORD && provider::of_user(&work.txn, name)?.is_some() {
         return reject(RejectionCode::Invalid, message::external_user_has_no_password(&name));
     }
+    crate::trust::check_may_have_secret(work, name)?;
+
     password_hash.clone_into(&mut user.password_hash);
     user.password_updated_at = work.at();
     user.last_updated = work.at();

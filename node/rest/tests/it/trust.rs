@@ -171,6 +171,12 @@ async fn a_rule_cannot_admit_strangers_or_gain_other_credentials() {
     let password = json!({"type": "password", "value": PASSWORD});
     let path = "/v2/accounts/team-a/users/shop-ci/credentials";
     site.world.send("POST", path, ALICE, &password).await.expect(400);
+
+    let tomorrow =
+        kedge_artifact::time::Timestamp(kedge_cluster::options::system_clock()() + 86_400_000);
+    let key = json!({"name": "ci", "username": "shop-ci", "expires_at": tomorrow});
+    let refused = site.world.send("POST", "/kedge/v1/api-keys", ALICE, &key).await.expect(400);
+    assert!(refused.text.contains("trust rule"), "{}", refused.text);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

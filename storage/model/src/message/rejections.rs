@@ -356,6 +356,7 @@ messages! {
     trust_rule_not_found(name) = "trust rule {name} not found";
     trust_rule_name_taken(name) =
         "the name {name} belongs to a user or to another account's rule; choose another name";
+    trust_rule_has_no_secret(name) = "{name} is a trust rule, which cannot have a password or API key; add a user";
     trust_rule_invalid(cause) = "invalid trust rule: {cause}";
     too_many_trust_rules(limit) = "the limit of {limit} trust rules has been reached; delete unused rules";
     too_many_role_members(limit) = "the account has reached its limit of {limit} role members";

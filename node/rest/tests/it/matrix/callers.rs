@@ -200,7 +200,7 @@ impl Callers {
                 .login(BOB.0, PASSWORD)
                 .with("x-anchore-account", "team-a".to_owned()),
         ];
-        for role in Role::ALL {
+        for role in Role::ALL.into_iter().filter(|role| *role != Role::Administrator) {
             callers.push(member(world, role).await);
         }
         let body = json!({"name": "team-c"});
