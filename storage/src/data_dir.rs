@@ -228,7 +228,7 @@ fn is_fresh(root: &Path) -> Result<bool, DataDirError> {
     let fail = || DataDirError::io("cannot list directory", root);
     for entry in fs::read_dir(root).map_err(fail())? {
         let name = entry.map_err(fail())?.file_name();
-        let is_ours = ["LOCK", "FORMAT.tmp", "lost+found"]
+        let is_ours = ["LOCK", "FORMAT.tmp", ".gitignore", "lost+found"]
             .iter()
             .chain(&SUBDIRECTORIES)
             .any(|known| name.as_os_str() == *known);

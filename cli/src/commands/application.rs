@@ -201,7 +201,13 @@ async fn create_if_missing(
             name: Some(application.clone()),
             description: Some(description.to_owned()),
         };
-        client.call(AddApplication { body }).await?;
+        client.call(AddApplication { body }).await.map_err(|error| {
+            let failure = Failure::from(error);
+            if failure.code.as_deref() != Some("Conflict") {
+                return failure;
+            }
+            failure.hint("the application may belong to another team; choose another name")
+        })?;
         session.ui.note(&format!("created application {application}"));
     }
     let operation = GetApplicationVersion {

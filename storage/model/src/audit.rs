@@ -275,6 +275,8 @@ pub enum Change {
     Record(Vec<(Attempt, String)>),
     /// Change the retention settings.
     SetRetention(RetentionUpdate),
+    /// The changes of a request in a document, which the state machine cannot read.
+    Describe(Box<Attempt>, Vec<FieldChange>),
 }
 
 /// The result of a [`Change`].
@@ -287,7 +289,7 @@ pub enum Answer {
 impl Rules for Change {
     fn needs(&self) -> Needs<'_> {
         match self {
-            Self::Refused(_) | Self::Record(_) => Needs::Node,
+            Self::Refused(_) | Self::Record(_) | Self::Describe(..) => Needs::Node,
             Self::SetRetention(_) => Needs::System(Permission::UpdateSystemConfig),
         }
     }
@@ -296,6 +298,7 @@ impl Rules for Change {
         match self {
             Self::Refused(_) => LEVEL,
             Self::Record(_) | Self::SetRetention(_) => RETENTION_SINCE,
+            Self::Describe(..) => CHANGES_LEVEL,
         }
     }
 

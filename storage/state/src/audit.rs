@@ -8,6 +8,7 @@ mod changes;
 mod groups;
 mod retention;
 
+pub use changes::within_limit;
 pub(crate) use retention::prune;
 pub use retention::{dropped_through, retention};
 
@@ -471,6 +472,17 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
             append_all(work, actions.iter().map(|(it, subject)| (it, subject.as_str())))
         }
         Change::SetRetention(update) => retention::set(work, update).map(Answer::Retention),
+        Change::Describe(attempt, changes) => {
+            let Attempt { at, user, account, origin, outcome } = &**attempt;
+            let subject = changes.first().map(|it| it.object.clone()).unwrap_or_default();
+            let changes = changes.clone();
+
+            append(
+                work,
+                RecordDraft { at: *at, user, account, origin, subject, outcome, changes },
+            )?;
+            Ok(Answer::Done)
+        }
     }
 }
 

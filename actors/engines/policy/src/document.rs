@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 /// Format version of a document and of its rule sets and allowlists.
 pub const VERSION: &str = "2";
 
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct PolicyDocument {
     pub id: String,

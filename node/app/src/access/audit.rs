@@ -290,6 +290,25 @@ pub(crate) async fn record_action(cx: &Context, caller: &Identity, subject: &str
     }
 }
 
+/// Adds a record with the changes that the current request has made in a document.
+pub(crate) async fn record_changes(
+    cx: &Context,
+    caller: &Identity,
+    changes: Vec<audit::FieldChange>,
+) -> Result<(), AppError> {
+    let Ok(origin) = ORIGIN.try_with(Origin::clone) else { return Ok(()) };
+    if changes.is_empty() || cx.handle().read(version::level)? < audit::CHANGES_LEVEL {
+        return Ok(());
+    }
+
+    let (user, account) = (caller.user.clone(), caller.account.clone());
+    let action = Attempt { at: cx.now(), user, account, origin, outcome: "done".to_owned() };
+    let change = audit::Change::Describe(Box::new(action), state::within_limit(changes));
+
+    cx.handle().propose(Caller::Node(cx.system().node()), change.into()).await?;
+    Ok(())
+}
+
 /// Writes all queued records.
 pub(super) async fn flush_queue(cx: &Context) -> Result<(), AppError> {
     while !cx.access.audit_queue.0.lock().pending.is_empty() {

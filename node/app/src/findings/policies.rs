@@ -8,6 +8,7 @@
 //! `preview` and `versions`.
 
 pub(crate) mod anchore;
+mod audit;
 pub(crate) mod default;
 pub(crate) mod kedge;
 mod preview;
@@ -143,8 +144,15 @@ async fn put_policy(
     caller: &Identity,
     put: PutPolicy,
 ) -> Result<PolicyView, AppError> {
+    let before = stored_policy(cx, caller, &put.policy.id)?.map(|known| known.document);
     let response = cx.propose(caller.caller(), Command::PutPolicy(Box::new(put))).await?;
     let Response::Policy(policy) = response else { return Err(AppError::unexpected("a policy")) };
+
+    // The policy is saved, and its own record names both documents.
+    if let Err(error) = audit::record_difference(cx, caller, before, &policy).await {
+        tracing::warn!(policy = policy.id, %error, "failed to record the changed rules");
+    }
+
     policy_view(cx, *policy, true).await
 }
 

@@ -59,3 +59,21 @@ async fn a_waiver_is_recorded_with_its_terms() {
     let changes = record["changes"].as_array().unwrap();
     assert!(changes.iter().any(|it| it["field"] == "reason" && it["after"] == "not reachable"));
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_weakened_rule_is_recorded_with_both_actions() {
+    let world = World::start().await;
+    let record = world.get("/v2/policies?detail=true", ALICE).await.expect(200).json()[0].clone();
+    let path = format!("/v2/policies/{}", record["policy_id"].as_str().unwrap());
+
+    let weakened = record.to_string().replacen(r#""STOP""#, r#""WARN""#, 1);
+    let call = world.call("PUT", &path).by(ALICE).text("application/json", &weakened);
+    call.send().await.expect(200);
+
+    let newest = records(&world, "/kedge/v1/audit?text=update_policy").await.pop().unwrap();
+    let [change] = newest["changes"].as_array().unwrap().as_slice() else { panic!("{newest}") };
+    let text = |name: &str| change[name].as_str().unwrap();
+
+    assert_eq!(newest["user"], "alice");
+    assert!(text("before").starts_with("stop ") && text("after").starts_with("warn "), "{change}");
+}

@@ -167,7 +167,9 @@ fn of_domain(
     Ok((existed != exists).then(|| FieldChange { object, field: "domain".into(), before, after }))
 }
 
-fn within_limit(mut changes: Vec<FieldChange>) -> Vec<FieldChange> {
+/// Keeps the changes that fit in a record, and adds the number of the others.
+#[must_use]
+pub fn within_limit(mut changes: Vec<FieldChange>) -> Vec<FieldChange> {
     let mut bytes = 0;
     let fits = |change: &&FieldChange| {
         bytes +=

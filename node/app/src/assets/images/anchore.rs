@@ -26,6 +26,7 @@ use kedge_api::anchore::images::{
 };
 use kedge_api::anchore::imports::ImageImportManifest;
 use kedge_api::kedge::findings::convert::not_checked;
+use kedge_artifact::credentials::without_credentials;
 use kedge_artifact::digest::Digest;
 use kedge_model::command::Command;
 use kedge_model::image::{AnalysisResult, AnalysisState, Image, ImageTag};
@@ -134,7 +135,11 @@ pub(crate) fn anchore_image(view: ImageView) -> AnchoreImage {
         image_content: image_content(image),
         image_detail: details.collect(),
         kedge_more_tags: Some(view.more_tags).filter(|count| *count > 0),
-        annotations: image.annotations.iter().cloned().collect(),
+        annotations: image
+            .annotations
+            .iter()
+            .map(|(key, value)| (key.clone(), without_credentials(value).into_owned()))
+            .collect(),
         created_at: image.created_at,
         last_updated: image.last_updated,
     }
