@@ -319,10 +319,11 @@ fn access_columns() -> [Column<AccessEntry>; 9] {
     ]
 }
 
-fn columns() -> [Column<AuditRecord>; 10] {
+fn columns() -> [Column<AuditRecord>; 11] {
     [
         column("WHEN", |row| text::ago_text(&row.at).into()),
         column("USER", |row| row.user.as_str().into()),
+        wide("KEY", |row| row.api_key.as_str().into()),
         column("ACCOUNT", |row| row.account.as_str().into()),
         column("OPERATION", |row| row.operation.as_str().into()),
         column("SUBJECT", |row| row.subject.as_str().into()),

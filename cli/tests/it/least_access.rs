@@ -84,6 +84,11 @@ async fn a_key_for_an_account_is_valid_only_there() {
     for line in ["--account bank image list", "--account admin image list", "account add other"] {
         job.refuses(line, "key");
     }
+
+    let client = node.client("_api_key", key["value"].as_str().unwrap());
+    client.post("/v2/applications", &json!({"name": "cart"})).await.ok();
+    assert!(admin.ok("audit export").stdout.contains(r#""api_key":"ci""#));
+    admin.ok("audit verify");
 }
 
 #[tokio::test(flavor = "multi_thread")]

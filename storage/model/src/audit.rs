@@ -65,6 +65,8 @@ pub struct AuditRecord {
     /// Hash of the previous record; zeros for the first.
     pub previous: [u8; 32],
     pub changes: Vec<FieldChange>,
+    /// The name of the API key that made the change; may be empty.
+    pub api_key: String,
 }
 
 /// One field of a stored object, before and after a request.
@@ -95,7 +97,18 @@ pub struct AuditRecordV1 {
 impl From<AuditRecordV1> for AuditRecord {
     fn from(old: AuditRecordV1) -> Self {
         let AuditRecordV1 { number, at, user, account, origin, subject, outcome, previous } = old;
-        Self { number, at, user, account, origin, subject, outcome, previous, changes: Vec::new() }
+        Self {
+            number,
+            at,
+            user,
+            account,
+            origin,
+            subject,
+            outcome,
+            previous,
+            changes: Vec::new(),
+            api_key: String::new(),
+        }
     }
 }
 
@@ -111,6 +124,7 @@ impl From<&AuditRecord> for AuditRecordV1 {
             outcome,
             previous,
             changes: _,
+            api_key: _,
         } = record.clone();
         Self { number, at, user, account, origin, subject, outcome, previous }
     }
@@ -135,8 +149,9 @@ impl AuditRecord {
         ];
         let changes =
             self.changes.iter().flat_map(|it| [&it.object, &it.field, &it.before, &it.after]);
+        let key = Some(&self.api_key).filter(|name| !name.is_empty());
 
-        hash(&fields.into_iter().chain(changes).map(String::as_str).collect::<Vec<_>>())
+        hash(&fields.into_iter().chain(key).chain(changes).map(String::as_str).collect::<Vec<_>>())
     }
 }
 

@@ -277,6 +277,8 @@ pub enum Command {
     Entity(Box<entities::Change>),
     /// A command with its originating request; both are written to the audit log.
     Audited(Box<Audited>),
+    /// Like `Audited`, with the name of the API key that made the request.
+    AuditedWithKey(Box<Audited>, String),
 }
 
 /// The result of an accepted command. Rows are returned in their updated form.

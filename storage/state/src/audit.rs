@@ -103,6 +103,7 @@ struct RecordDraft<'a> {
     subject: String,
     outcome: &'a str,
     changes: Vec<FieldChange>,
+    api_key: &'a str,
 }
 
 fn append(work: &mut Work<'_, '_>, fact: RecordDraft<'_>) -> Result<()> {
@@ -123,6 +124,7 @@ fn append(work: &mut Work<'_, '_>, fact: RecordDraft<'_>) -> Result<()> {
         outcome: short(fact.outcome),
         previous: previous.map_or([0; 32], |previous| *previous.hash().as_bytes()),
         changes: fact.changes,
+        api_key: short(fact.api_key),
     };
 
     row::put(&mut work.txn, at::audit_record(record.number), &record)?;
@@ -145,6 +147,7 @@ pub(crate) fn record_own(
         subject,
         outcome: "done",
         changes: Vec::new(),
+        api_key: "",
     };
     append(work, draft)
 }
@@ -154,10 +157,11 @@ pub(crate) fn record_own(
 pub(crate) fn record(
     work: &mut Work<'_, '_>,
     before: &dyn View,
-    origin: Option<&Origin>,
+    request: Option<(&Origin, &str)>,
     command: &Command,
     outcome: &Outcome,
 ) -> Result<()> {
+    let (origin, api_key) = request.map_or((None, ""), |(origin, key)| (Some(origin), key));
     let entity = if let Command::Entity(change) = command { Some(&**change) } else { None };
     let is_from_provider = matches!(
         entity,
@@ -193,7 +197,10 @@ pub(crate) fn record(
         Ok(_) => "done",
         Err(rejection) => rejection.code.as_str(),
     };
-    append(work, RecordDraft { at: entry.at, user, account, origin, subject, outcome, changes })
+    append(
+        work,
+        RecordDraft { at: entry.at, user, account, origin, subject, outcome, changes, api_key },
+    )
 }
 
 /// The subject of a command's record.
@@ -479,7 +486,16 @@ pub(crate) fn apply(work: &mut Work<'_, '_>, change: &Change) -> Result<Answer> 
 
             append(
                 work,
-                RecordDraft { at: *at, user, account, origin, subject, outcome, changes },
+                RecordDraft {
+                    at: *at,
+                    user,
+                    account,
+                    origin,
+                    subject,
+                    outcome,
+                    changes,
+                    api_key: "",
+                },
             )?;
             Ok(Answer::Done)
         }
@@ -496,7 +512,10 @@ fn append_all<'a>(
     for (Attempt { at, user, account, origin, outcome }, subject) in attempts {
         let subject = subject.to_owned();
         let changes = Vec::new();
-        append(work, RecordDraft { at: *at, user, account, origin, subject, outcome, changes })?;
+        append(
+            work,
+            RecordDraft { at: *at, user, account, origin, subject, outcome, changes, api_key: "" },
+        )?;
     }
     Ok(Answer::Done)
 }

@@ -94,6 +94,9 @@ pub struct AuditRecord {
     /// `done` for a successful request, the error code for a rejected request, or `dropped` for a
     /// notice of dropped records.
     pub outcome: String,
+    /// Name of the user's API key that made the change. Omitted for other logins.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub api_key: String,
     /// The changed fields of users, roles, keys and settings. Omitted if there are none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub changes: Vec<AuditChange>,
@@ -136,8 +139,10 @@ impl AuditRecord {
         ];
         let changes =
             self.changes.iter().flat_map(|it| [&it.object, &it.field, &it.before, &it.after]);
+        let key = Some(&self.api_key).filter(|name| !name.is_empty());
 
-        let fields: Vec<&str> = fields.into_iter().chain(changes).map(String::as_str).collect();
+        let fields: Vec<&str> =
+            fields.into_iter().chain(key).chain(changes).map(String::as_str).collect();
         hash(&fields).to_string() == self.hash
     }
 

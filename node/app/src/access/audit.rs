@@ -38,6 +38,7 @@ const UNKNOWN_USER: &str = "(unknown user)";
 
 tokio::task_local! {
     static ORIGIN: Origin;
+    static KEY_HASH: Option<[u8; 32]>;
 }
 
 pub(crate) fn handlers() -> Handlers<Operations> {
@@ -139,6 +140,7 @@ fn record_to_api(row: audit::AuditRecord) -> AuditRecord {
         path: row.origin.path,
         subject: row.subject,
         outcome: row.outcome,
+        api_key: row.api_key,
         changes: row.changes.into_iter().map(to_api).collect(),
         previous: Digest::from_bytes(row.previous).to_string(),
     }
@@ -155,9 +157,13 @@ const fn retention_to_api(stored: audit::Retention) -> Retention {
     Retention { audit_records, access_changes, events, admission_decisions, breakglass_decisions }
 }
 
-/// Runs `work` on behalf of a request, so that its changes are recorded with `origin`.
-pub fn on_behalf_of<F: Future>(origin: Origin, work: F) -> impl Future<Output = F::Output> {
-    ORIGIN.scope(origin, work)
+/// Runs `work` on behalf of a request, so that its changes are recorded with `origin` and its API key.
+pub fn on_behalf_of<F: Future>(
+    origin: Origin,
+    key_hash: Option<[u8; 32]>,
+    work: F,
+) -> impl Future<Output = F::Output> {
+    ORIGIN.scope(origin, KEY_HASH.scope(key_hash, work))
 }
 
 /// Records `work` under its own operation name, as one step of the current request.
@@ -237,10 +243,19 @@ impl QueueState {
 /// Wraps a command with the current request's origin, if the cluster version has the audit log.
 pub(crate) fn audited(cx: &Context, command: Command) -> Result<Command, AppError> {
     let Ok(origin) = ORIGIN.try_with(Origin::clone) else { return Ok(command) };
-    if cx.handle().read(version::level)? < audit::LEVEL {
+    let level = cx.handle().read(version::level)?;
+    if level < audit::LEVEL {
         return Ok(command);
     }
-    Ok(Command::Audited(Box::new(Audited { origin, command })))
+
+    let hash = KEY_HASH.try_get().ok().flatten().filter(|_| level >= audit::CHANGES_LEVEL);
+    let key = hash.map(|hash| cx.handle().read(|view| kedge_state::key::by_hash(view, &hash)));
+
+    let audited = Box::new(Audited { origin, command });
+    Ok(match key.transpose()?.flatten() {
+        Some(key) => Command::AuditedWithKey(audited, key.name),
+        None => Command::Audited(audited),
+    })
 }
 
 /// Queues a record of a rejected request. Equal rejections are recorded once per hour, and their

@@ -148,7 +148,7 @@ async fn answer(endpoint: &Endpoint, request: Request) -> Result<Response, Failu
         if route.request == Body::Json {
             check_media_type(route, request.headers())?;
         }
-        return with_deadline(deadline, origin, endpoint.handle(request).map(Ok)).await;
+        return with_deadline(deadline, origin, None, endpoint.handle(request).map(Ok)).await;
     }
     let admitted = timeout_at(deadline, admit(endpoint, request, &permits)).await;
     let (request, repeated) = admitted.map_err(|_| Failure::Timeout)??;
@@ -157,12 +157,13 @@ async fn answer(endpoint: &Endpoint, request: Request) -> Result<Response, Failu
         Some(share) if route.limit == ConcurrencyLimit::Reads => share.turn().await,
         Some(_) | None => None,
     };
+    let key_hash = request.extensions().get::<Identity>().and_then(|caller| caller.key_hash);
     match repeated {
-        None => with_deadline(deadline, origin, endpoint.handle(request).map(Ok)).await,
+        None => with_deadline(deadline, origin, key_hash, endpoint.handle(request).map(Ok)).await,
         Some((caller, key)) => {
             // Boxed to keep the future small for requests without a key.
             let response = repeat::run(endpoint, &caller, &key, request);
-            Box::pin(with_deadline(deadline, origin, response)).await
+            Box::pin(with_deadline(deadline, origin, key_hash, response)).await
         }
     }
 }
@@ -171,11 +172,14 @@ async fn answer(endpoint: &Endpoint, request: Request) -> Result<Response, Failu
 async fn with_deadline(
     deadline: Instant,
     origin: Option<Origin>,
+    key_hash: Option<[u8; 32]>,
     response: impl Future<Output = Result<Response, Failure>> + Send,
 ) -> Result<Response, Failure> {
     let answer = match origin {
         None => timeout_at(deadline, response).await,
-        Some(origin) => Box::pin(timeout_at(deadline, on_behalf_of(origin, response))).await,
+        Some(origin) => {
+            Box::pin(timeout_at(deadline, on_behalf_of(origin, key_hash, response))).await
+        }
     };
     answer.map_err(|_| Failure::Timeout)?
 }

@@ -96,7 +96,7 @@ impl Command {
             // Users may change their own password, and the owner of a job may retry it.
             Self::SetPassword { .. } | Self::RetryJob { .. } | Self::CancelJob { .. } => Needs::Row,
             Self::Entity(change) => change.rules().needs(),
-            Self::Audited(audited) => audited.command.needs(),
+            Self::Audited(audited) | Self::AuditedWithKey(audited, _) => audited.command.needs(),
         }
     }
 }

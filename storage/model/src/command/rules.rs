@@ -64,7 +64,9 @@ impl Command {
             | Self::ReleaseFeeds
             | Self::PutVex(_) => false,
             Self::Entity(change) => change.rules().allowed_when_disk_full(),
-            Self::Audited(audited) => audited.command.allowed_when_disk_full(),
+            Self::Audited(audited) | Self::AuditedWithKey(audited, _) => {
+                audited.command.allowed_when_disk_full()
+            }
         }
     }
 
@@ -134,6 +136,7 @@ Self::FinishAnalysis { result, .. } if result.family.is_some() => crate::image::
             | Self::SetClusterLevel { .. } => 1,
             Self::Entity(change) => change.rules().level(),
             Self::Audited(audited) => audited.command.level().max(audit::LEVEL),
+            Self::AuditedWithKey(audited, _) => audited.command.level().max(audit::CHANGES_LEVEL),
         }
     }
 }

@@ -14,7 +14,7 @@ use crate::row::StateError;
 use crate::{account, audit, authority, driver, evaluation, event, feed, image, job, node};
 use crate::{parameter, policy, prune, refresh, registry, request, token, user, version, vex};
 use kedge_artifact::time::Timestamp;
-use kedge_model::audit::{LEVEL as LEVEL_AUDIT, Origin};
+use kedge_model::audit::{CHANGES_LEVEL, LEVEL as LEVEL_AUDIT, Origin};
 use kedge_model::cluster::{ClusterVersion, LEVEL_FIRST};
 use kedge_model::command::entities::Change;
 use kedge_model::command::{Command, Entry, Needs, Outcome, Response};
@@ -208,7 +208,11 @@ impl Applier {
         let (origin, command) = if let Command::Audited(audited) = &entry.command
             && level >= LEVEL_AUDIT
         {
-            (Some(&audited.origin), &audited.command)
+            (Some((&audited.origin, "")), &audited.command)
+        } else if let Command::AuditedWithKey(audited, key) = &entry.command
+            && level >= CHANGES_LEVEL
+        {
+            (Some((&audited.origin, key.as_str())), &audited.command)
         } else {
             (None, &entry.command)
         };
@@ -260,8 +264,8 @@ type RunOutput = (Outcome, Batch, Vec<Event>);
 struct EntryCommand<'e> {
     entry: &'e Entry,
     command: &'e Command,
-    /// The request, if the command is audited.
-    origin: Option<&'e Origin>,
+    /// The request and the name of its API key, if the command is audited.
+    origin: Option<(&'e Origin, &'e str)>,
     index: u64,
 }
 
@@ -295,6 +299,10 @@ fn run(
         return Err(error);
     }
     Ok((response, work.txn.into_batch(), work.events))
+}
+
+fn reject_nested_audit() -> Result<Response> {
+    reject(RejectionCode::Invalid, message::nested_audit())
 }
 
 pub(crate) fn too_large(error: &StateError) -> Option<Rejection> {
@@ -409,7 +417,7 @@ fn dispatch(work: &mut Work<'_, '_>, command: &Command) -> Result<Response> {
         Command::PutVex(command) => vex::put(work, command),
         Command::DeleteVex { account, name } => vex::delete(work, account, name),
         Command::Entity(change) => entities::apply(work, change),
-        Command::Audited(_) => reject(RejectionCode::Invalid, message::nested_audit()),
+        Command::Audited(_) | Command::AuditedWithKey(..) => reject_nested_audit(),
     }
 }
 

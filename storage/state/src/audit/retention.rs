@@ -177,6 +177,7 @@ fn drop_records(work: &mut Work<'_, '_>, records: &[AuditRecord], operation: &st
         ),
         outcome: "dropped",
         changes: Vec::new(),
+        api_key: "",
     };
     append(work, fact)
 }

@@ -111,6 +111,7 @@ fn topic(record: &AuditRecord) -> Topic {
     let details = [
         ("at", at.to_string()),
         ("user", user.clone()),
+        ("api_key", record.api_key.clone()),
         ("address", origin.address.clone()),
         ("request_id", origin.request_id.clone()),
         ("path", origin.path.clone()),

@@ -81,6 +81,8 @@ fn audit_fields<'a>(topic: &'a Topic, record: &'a Resource) -> Fields<'a> {
         ("cs1", &record.note),
         ("cs2Label", "account"),
         ("cs2", &record.account),
+        ("cs3Label", "apiKey"),
+        ("cs3", detail("api_key")),
         ("msg", detail("changes")),
     ]
 }

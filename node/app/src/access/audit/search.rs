@@ -27,6 +27,7 @@ impl Filter {
             &origin.operation,
             &origin.path,
             &record.subject,
+            &record.api_key,
         ];
         let changes = record.changes.iter();
         let changes = changes.flat_map(|it| [&it.object, &it.field, &it.before, &it.after]);

@@ -133,7 +133,9 @@ async fn explain_access(
             }
             Ok(_) => {
                 let granting = held.iter().filter(|held| permits(held));
-                let granting: Vec<&str> = granting.map(|held| held.member.role.as_str()).collect();
+                let mut granting: Vec<&str> = granting.map(|it| it.member.role.as_str()).collect();
+                granting.sort_unstable();
+                granting.dedup();
                 format!("allowed by the role {} in {account}", granting.join(" and "))
             }
         };
