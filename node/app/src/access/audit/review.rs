@@ -18,7 +18,8 @@ use kedge_model::tokens::{AccountName, Caller};
 use kedge_state::row::StateError;
 use kedge_state::{access, key, role, team_role, trust, user};
 use kedge_storage::kv::View;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::hash_map::Entry;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 /// The account of an administrator's rights.
 const ALL_ACCOUNTS: &str = "*";
@@ -32,6 +33,11 @@ struct Rights {
     permissions: Vec<Permission>,
 }
 
+/// The permissions by all that they depend on: the user's own account, the account of the roles,
+/// whether they are limited to a team, and the roles. Most users have the same ones.
+type KnownPermissions =
+    HashMap<(AccountName, AccountName, bool, BTreeSet<String>), Vec<Permission>>;
+
 pub(super) async fn get_access_review(
     cx: &Context,
     _: &Identity,
@@ -42,10 +48,11 @@ pub(super) async fn get_access_review(
 
     let review = move || {
         let mut entries = Vec::new();
+        let mut known = KnownPermissions::new();
         for user in cx.handle().read(user::all_users)? {
             cx.handle().read(|view| {
                 for profile in role::show(view, vec![user], None, at)? {
-                    entries.extend(entries_of(&cx, view, &profile)?);
+                    entries.extend(entries_of(&cx, view, &profile, &mut known)?);
                 }
                 Ok::<_, StateError>(())
             })?;
@@ -60,10 +67,11 @@ fn entries_of(
     cx: &Context,
     view: &dyn View,
     profile: &Profile,
+    known: &mut KnownPermissions,
 ) -> Result<Vec<AccessEntry>, StateError> {
     let user = &profile.user;
     let is_enabled = access::enabled_user(view, &user.name)?.is_ok();
-    let rights = if is_enabled { rights_of(view, profile, cx.now())? } else { Vec::new() };
+    let rights = if is_enabled { rights_of(view, profile, cx.now(), known)? } else { Vec::new() };
 
     let rule = trust::get(view, &user.name)?;
     let login = match (&rule, &profile.provider) {
@@ -109,11 +117,11 @@ fn entries_of(
     Ok(entries)
 }
 
-/// Asks the functions that authorize requests, so that the review cannot differ from them.
 fn rights_of(
     view: &dyn View,
     profile: &Profile,
     now: Timestamp,
+    known: &mut KnownPermissions,
 ) -> Result<Vec<Rights>, StateError> {
     let user = &profile.user;
     if profile.is_administrator {
@@ -132,20 +140,37 @@ fn rights_of(
 
     let mut rights = Vec::new();
     for ((account, team), roles) in places {
-        let caller = Caller::User { user: user.name.clone(), account: account.clone() };
-        let mut permissions = Vec::new();
-        for &permission in if team.is_some() { &TEAM_PERMISSIONS } else { Permission::ALL } {
-            let is_allowed = match team {
-                Some(team) => {
-                    team_role::teams(view, &user.name, account, permission, now)?.contains(team)
-                }
-                None => access::check(view, &caller, account, permission, now)?.is_ok(),
-            };
-            permissions.extend(is_allowed.then_some(permission));
-        }
+        let key = (user.account.clone(), account.clone(), team.is_some(), roles.clone());
+        let permissions = match known.entry(key) {
+            Entry::Occupied(entry) => entry.get().clone(),
+            Entry::Vacant(entry) => {
+                entry.insert(permissions_of(view, &user.name, account, team, now)?).clone()
+            }
+        };
         rights.push(Rights { account: account.clone(), team: team.cloned(), roles, permissions });
     }
     Ok(rights)
+}
+
+/// Asks the functions that authorize requests, so that the review cannot differ from them.
+fn permissions_of(
+    view: &dyn View,
+    user: &str,
+    account: &AccountName,
+    team: Option<&String>,
+    now: Timestamp,
+) -> Result<Vec<Permission>, StateError> {
+    let caller = Caller::User { user: user.to_owned(), account: account.clone() };
+
+    let mut permissions = Vec::new();
+    for &permission in if team.is_some() { &TEAM_PERMISSIONS } else { Permission::ALL } {
+        let is_allowed = match team {
+            Some(team) => team_role::teams(view, user, account, permission, now)?.contains(team),
+            None => access::check(view, &caller, account, permission, now)?.is_ok(),
+        };
+        permissions.extend(is_allowed.then_some(permission));
+    }
+    Ok(permissions)
 }
 
 fn of_key(
