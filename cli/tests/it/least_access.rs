@@ -50,7 +50,8 @@ impl Terminal {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_user_is_an_administrator_only_with_that_role() {
     let node = TestNode::start().await;
-    let (admin, bob) = (Terminal::of_admin(&node), Terminal::of_user(&node, "bob"));
+    let admin = Terminal::of_admin(&node);
+    let bob = Terminal::of_user(&node, "bob");
     admin.ok("account add shop");
 
     admin.ok("user add bob");

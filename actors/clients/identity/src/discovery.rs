@@ -82,7 +82,8 @@ async fn document<T: DeserializeOwned>(client: &Client, issuer: &str) -> Result<
         } else {
             "check the issuer URL"
         };
-        let (host, path) = (label(&place), place.path());
+        let host = label(&place);
+        let path = place.path();
         return Err(Error::Malformed(format!(
             "{host} has no discovery document at {path} (status 404); {fix}"
         )));

@@ -111,7 +111,7 @@ fn module(path: &str, directives: &Directives<'_>) -> CatalogResult {
             }
             None => lock.degraded(
                 "go_mod_line_malformed",
-                format_args!("invalid path or version for module {path:?}"),
+                format_args!("invalid path or version for module {:?}", without_logins(path)),
             ),
         }
     }
@@ -143,10 +143,20 @@ fn workspace(path: &str, all: &HashMap<&str, Directives<'_>>) -> CatalogResult {
     lock.finish()
 }
 
+/// Omits what precedes `@` in each word. A module path has no scheme, so it is not recognized as a URL.
+fn without_logins(text: &str) -> String {
+    let words = text.split(' ').map(|word| match word.rsplit_once('@') {
+        Some((_, rest)) => format!("…@{rest}"),
+        None => word.to_owned(),
+    });
+    words.collect::<Vec<_>>().join(" ")
+}
+
 /// Starts the list of a file, with a gap for a line that was not understood.
 fn listing(path: &str, directives: &Directives<'_>) -> Listing {
     let mut lock = Listing::of(path);
     if let Some(line) = directives.odd {
+        let line = without_logins(line);
         lock.degraded("go_mod_line_malformed", format_args!("cannot parse line {line:?}"));
     }
     lock
@@ -312,6 +322,16 @@ mod tests {
         assert_eq!(codes(&read(b"module x\nrequire a.org/b v1.0.0")), ["go_mod_incomplete"]);
         assert_eq!(codes(&read(b"module x\ngo 1.17\nrequire a.org/b v1.0.0")), [""; 0]);
         assert_eq!(codes(&read(b"module x\ngo 1.16")), [""; 0]);
+    }
+
+    #[test]
+    fn a_malformed_line_is_quoted_without_its_password() {
+        let text =
+            "module x\ngo 1.25\nrequire a.org/b v1.0.0\nreplace a.org/b => me:canary@c.org/b\n";
+        let found = read(text.as_bytes());
+
+        assert!(codes(&found).contains(&"go_mod_line_malformed"));
+        assert!(!format!("{:?}", found.problems).contains("canary"));
     }
 
     #[test]

@@ -316,7 +316,8 @@ pub(crate) async fn record_changes(
         return Ok(());
     }
 
-    let (user, account) = (caller.user.clone(), caller.account.clone());
+    let user = caller.user.clone();
+    let account = caller.account.clone();
     let action = Attempt { at: cx.now(), user, account, origin, outcome: "done".to_owned() };
     let change = audit::Change::Describe(Box::new(action), state::within_limit(changes));
 

@@ -196,7 +196,8 @@ async fn store_endpoint(
     let notifications = cx.system().notifications();
 
     // Encrypting the same secrets again would look like a rotation in the audit log.
-    let (account, id) = (&endpoint.account, &endpoint.id);
+    let account = &endpoint.account;
+    let id = &endpoint.id;
     let known = cx.handle().read(|view| kedge_state::notification::endpoint(view, account, id))?;
     endpoint.sealed = match known.filter(|it| notifications.open(it).is_ok_and(|it| it == secrets))
     {

@@ -176,7 +176,8 @@ async fn the_listed_rights_are_those_that_requests_have() {
         let next_key = keys.values().nth(index % keys.len().max(1));
         let review = world.get("/kedge/v1/audit/access", ADMIN).await.expect(200).json();
         for entry in items(&review["entries"]) {
-            let (user, name) = (text(&entry["username"]), text(&entry["name"]));
+            let user = text(&entry["username"]);
+            let name = text(&entry["name"]);
             if let Some(key) =
                 keys.get(&format!("{user}/{name}")).filter(|it| Some(*it) == next_key)
             {

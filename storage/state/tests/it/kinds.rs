@@ -38,7 +38,8 @@ pub(crate) fn full() -> World {
         conditions: vec![condition],
         ..TrustRule::default()
     };
-    let (rule, role) = (Box::new(rule), "read-only".into());
+    let rule = Box::new(rule);
+    let role = "read-only".into();
     let put = trust::Change::Put { rule, account: "acme".into(), role, team: None };
 
     // The record pins the form of changed fields.
@@ -368,7 +369,8 @@ fn rows_of_version_27_keep_their_bytes() {
 #[test]
 fn every_kind_keeps_its_bytes() {
     // An upgrade deletes the rows of some kinds.
-    let (earlier, world) = (full_27(), full());
+    let earlier = full_27();
+    let world = full();
     for kind in row::kinds() {
         let has_row = |it: &World| !it.kv.prefix(&[kind.keyspace as u8], 1).unwrap().is_empty();
         let is_there = has_row(&earlier) || has_row(&world);

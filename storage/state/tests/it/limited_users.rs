@@ -58,7 +58,8 @@ fn the_limit_ends_with_the_user() {
 fn an_upgrade_gives_the_role_to_administrators_alone() {
     let mut world = world_at(role::ADMINISTRATOR_LEVEL - 1);
     world.ok(admin(), create("lim"));
-    let (user, account) = ("lim".into(), "admin".into());
+    let user = "lim".into();
+    let account = "admin".into();
     let grant = role::Change::Grant { user, account, role: Role::FullControl, expires_at: None };
     world.ok(admin(), grant.into());
 

@@ -300,7 +300,8 @@ impl Listing {
 
     /// Reports an included file that is not in the scanned tree.
     pub(super) fn missing_include(&mut self, name: &str, development: bool) {
-        let (code, name) = ("include_not_read", without_credentials(name));
+        let code = "include_not_read";
+        let name = without_credentials(name);
         let message = format!(
             "included file {name:?} was not read; scan a directory that contains both files"
         );
