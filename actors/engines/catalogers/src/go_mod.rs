@@ -99,7 +99,7 @@ fn module(path: &str, directives: &Directives<'_>) -> CatalogResult {
         if version.is_empty() {
             // A local directory is the project's own code.
             if !path.starts_with(['.', '/']) {
-                lock.without_version(PackageKind::Go, path);
+                lock.without_version(PackageKind::Go, &without_logins(path));
             }
             continue;
         }
@@ -326,12 +326,14 @@ mod tests {
 
     #[test]
     fn a_malformed_line_is_quoted_without_its_password() {
-        let text =
-            "module x\ngo 1.25\nrequire a.org/b v1.0.0\nreplace a.org/b => me:canary@c.org/b\n";
-        let found = read(text.as_bytes());
+        let start =
+            "module x\ngo 1.25\nrequire a.org/b v1.0.0\nreplace a.org/b => me:canary@c.org/b";
+        for end in ["", " 1.0", " v1 2 3"] {
+            let problems = read(format!("{start}{end}\n").as_bytes()).problems;
 
-        assert!(codes(&found).contains(&"go_mod_line_malformed"));
-        assert!(!format!("{:?}", found.problems).contains("canary"));
+            assert!(!problems.is_empty(), "{end}");
+            assert!(!format!("{problems:?}").contains("canary"), "{end}");
+        }
     }
 
     #[test]
