@@ -3,6 +3,12 @@
 use super::{Scan, SecretSearch};
 use crate::manifest::ImageConfig;
 use kedge_artifact::extras::SecretFinding;
+use regex::Regex;
+use std::sync::LazyLock;
+
+/// The generic rules need quotes, because a bare word in a file is usually code. Here it is a value.
+static UNQUOTED_VALUE: LazyLock<Regex> =
+    LazyLock::new(|| Regex::new(r#"=([^\s"']+)"#).expect("a test uses the expression"));
 
 /// Returns the secrets in the variables, labels and build steps. The line of a secret is the position of
 /// its entry.
@@ -24,10 +30,18 @@ pub fn in_config(search: &SecretSearch, config: &ImageConfig) -> Vec<SecretFindi
         let earlier_count = found.len();
 
         for (line, entry) in (1..).zip(entries) {
-            scan.begin();
-            scan.feed(search, entry.as_bytes());
+            let mut find = |text: &str| {
+                scan.begin();
+                scan.feed(search, text.as_bytes());
+                scan.end(search).0
+            };
 
-            for hit in scan.end(search).0 {
+            let mut hits = find(&entry);
+            if hits.is_empty() {
+                hits = find(&UNQUOTED_VALUE.replace_all(&entry, r#"="$1""#));
+            }
+
+            for hit in hits {
                 let rule = &search.rules()[usize::from(hit.rule)].name;
                 let compared =
                     if hit.fingerprint.is_some() { &found[..] } else { &found[..earlier_count] };
@@ -48,4 +62,25 @@ pub fn in_config(search: &SecretSearch, config: &ImageConfig) -> Vec<SecretFindi
         }
     }
     found
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_variable_needs_no_quotes() {
+        let env = [
+            "DB_PASSWORD_FILE=/run/secrets/db1",
+            "DB_PASSWORD=",
+            "DB_PASSWORD=changeme1",
+            "DB_PASSWORD=${PASSWORD_1}",
+            "DB_PASSWORD=k3Vq9zLp2Rw7",
+        ];
+        let config = ImageConfig { env: env.map(str::to_owned).into(), ..ImageConfig::default() };
+
+        let found = in_config(&SecretSearch::builtin(), &config);
+        let found: Vec<_> = found.iter().map(|it| (it.rule.as_str(), it.line)).collect();
+        assert_eq!(found, [("GENERIC_PASSWORD", 5)]);
+    }
 }

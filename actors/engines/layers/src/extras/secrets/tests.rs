@@ -432,10 +432,11 @@ fn files_that_are_not_searched() {
         "app/node_modules/jwt/test/key.pem",
         "usr/lib/python3/dist-packages/x/tests/data.py",
         "etc/ssl/certs/ca-certificates.crt",
+        "app/node_modules/uri-js/yarn.lock",
     ] {
         assert!(!rules.reads(path), "{path}");
     }
-    for path in ["app/.env", "root/.ssh/id_rsa", "app/tests/key.pem", "etc/ssl/private/k.pem"] {
+    for path in ["app/.env", "app/yarn.lock", "root/.ssh/id_rsa", "app/tests/key.pem", "etc/ssl/private/k.pem"] {
         assert!(rules.reads(path), "{path}");
     }
 }
