@@ -95,8 +95,7 @@ impl Feeds {
         // A copy omits the optional feeds that may not be redistributed.
         let mut outdated = outdated_feeds(&manifest, options, SHARED_COPY_AGE_MS);
         outdated.retain(|name, _| {
-            Source::named(name).is_some_and(|it| it.default_enabled)
-                && !Source::is_dispensable(name)
+            Source::named(name).is_some_and(|it| it.default_enabled) && !Source::has_fallback(name)
         });
 
         let Some((_, reason)) = outdated.pop_first() else { return Ok(()) };

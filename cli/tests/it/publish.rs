@@ -66,13 +66,13 @@ fn wrong_or_partial_data_is_published_only_without_the_check() {
 }
 
 #[test]
-fn a_failing_minimos_host_affects_only_minimos_images() {
+fn a_minimos_image_has_a_gap_that_names_its_disabled_feed() {
     let home = home("not yet assigned");
     let secdb = "packages.mini.dev/advisories/secdb/security.json";
     fixtures::put(&home.path("mirror"), secdb, "<html>This domain is for sale</html>");
 
     let update = home.ok(&["db", "update", "--mirror", "mirror"]);
-    assert!(update.stderr.contains("warning: feed minimos:"), "{update:?}");
+    assert!(!update.stderr.contains("minimos"), "{update:?}");
 
     let check = publish_checked(&home);
     assert!(check.stderr.contains("feed nvd: the data is missing"), "{check:?}");
@@ -84,5 +84,5 @@ fn a_failing_minimos_host_affects_only_minimos_images() {
     let scan = home.run(&["scan", "dir:root", "--offline", "--fail-on", "high"]);
 
     assert_eq!(scan.code, 1, "{scan:?}");
-    assert!(scan.stderr.contains("advisory_data_missing"), "{scan:?}");
+    assert!(scan.stderr.contains("--enable-feed minimos"), "{scan:?}");
 }

@@ -272,16 +272,24 @@ async fn document(
         Method::ContentSets => return content_sets(site).await,
         Method::Csaf(folders) => return csaf(site, folders).await,
         Method::Repository(Repository { path: AMAZON_EXTRAS, .. }) => extras::archive(site).await?,
-        Method::Repository(Repository { path, .. }) => {
-            match referenced::updateinfo(site, path).await {
-                // A bucket that does not permit listing returns 403 for a missing file.
-                Err(FetchError::Status { status: 403, .. }) if *path == AMAZON_2027 => None,
-                result => result?,
-            }
-        }
+        Method::Repository(Repository { path: AMAZON_2027, .. }) => amazon_2027(site).await?,
+        Method::Repository(Repository { path, .. }) => referenced::updateinfo(site, path).await?,
         Method::Pointer(path) => referenced::latest(site, path).await?,
     };
     Ok(found(site, &request.document, note))
+}
+
+async fn amazon_2027(site: &Site<'_>) -> Result<Option<Note>, FetchError> {
+    let own_host = site.second().map(|site| (site, AMAZON_2027.trim_start_matches("al2027/")));
+
+    for (site, path) in own_host.into_iter().chain([(site.clone(), AMAZON_2027)]) {
+        match referenced::updateinfo(&site, path).await {
+            // A bucket that does not permit listing returns 403 for a missing file.
+            Ok(None) | Err(FetchError::Status { status: 403, .. }) => {}
+            result => return result,
+        }
+    }
+    Ok(None)
 }
 
 /// A missing successor is a failure, because the deprecated document is already outdated.

@@ -60,11 +60,11 @@ async fn places(site: &Site<'_>, repository: &str) -> Result<Vec<String>, FetchE
     }
     let Some(note) = site.document(repository).await? else { return Ok(Vec::new()) };
     let text = read(site, repository, &note)?;
-    let paths: Vec<String> =
-        text.lines().filter_map(|line| below(site.source.base_url, line)).collect();
+    let upstream = site.upstream;
+    let paths: Vec<String> = text.lines().filter_map(|line| below(upstream, line)).collect();
     if paths.is_empty() {
         let place = site.base.join(repository).to_string();
-        let what = format!("lists no mirror under {}", site.source.base_url);
+        let what = format!("lists no mirror under {upstream}");
         return Err(FetchError::Content { place, what });
     }
     Ok(paths.into_iter().take(MIRRORS).collect())

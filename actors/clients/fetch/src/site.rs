@@ -23,6 +23,8 @@ pub(crate) struct Site<'a> {
     pub(crate) options: &'a Options,
     pub(crate) source: &'static Source,
     pub(crate) base: Location,
+    /// The publisher's URL that `base` stands for.
+    pub(crate) upstream: &'static str,
     /// Whether the base is a mirror instead of the upstream.
     pub(crate) mirrored: bool,
     /// Whether the base was configured for this feed alone. If so, the documents may be directly
@@ -55,6 +57,7 @@ impl<'a> Site<'a> {
         Self {
             source,
             base,
+            upstream: source.base_url,
             mirrored,
             is_own,
             now,
@@ -71,7 +74,9 @@ impl<'a> Site<'a> {
 
     /// Returns the site at the feed's second base URL.
     pub(crate) fn second(&self) -> Option<Self> {
-        Some(Self { base: self.second_base.clone()?, second_base: None, ..self.clone() })
+        let base = self.second_base.clone()?;
+        let upstream = self.source.second_base_url()?;
+        Some(Self { base, upstream, second_base: None, ..self.clone() })
     }
 
     /// Returns the previous generation's document if it was read from `place`.

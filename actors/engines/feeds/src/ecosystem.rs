@@ -41,7 +41,13 @@ pub(crate) fn place(ecosystem: &str) -> Option<EcosystemScope> {
         let scope = Scope::Ecosystem { name: base.to_ascii_lowercase() };
         return Some(EcosystemScope { scope, level: Level::Module });
     }
+
+    // Docker's ecosystems name the parent distribution before the release.
+    let has_parent = base == "Docker Hardened Images";
+    let (base, suffix) = if has_parent { ecosystem.rsplit_once(':')? } else { (base, suffix) };
     let (id, level) = match base {
+        "Docker Hardened Images:Alpine" => ("dhi-alpine", Level::Binary),
+        "Docker Hardened Images:Debian" => ("dhi-debian", Level::Binary),
         "Debian" => ("debian", Level::Source),
         "Alpine" => ("alpine", Level::Source),
         "AlmaLinux" => ("almalinux", Level::Binary),
@@ -93,6 +99,9 @@ mod tests {
         check("Alpine:v3.19", Some("alpine:3.19"));
         check("AlmaLinux:9", Some("almalinux:9"));
         check("Rocky Linux:9", Some("rocky:9"));
+        check("Docker Hardened Images:Alpine:3.24", Some("dhi-alpine:3.24"));
+        check("Docker Hardened Images:Debian:13", Some("dhi-debian:13"));
+        check("Docker Hardened Images", None);
         check("Ubuntu:22.04:LTS", Some("ubuntu:22.04"));
         check("Ubuntu:Pro:18.04:LTS", Some("ubuntu:18.04+esm"));
         check("PyPI", Some("pypi"));

@@ -241,6 +241,10 @@ fn vulnerability(
         let reports = record.references.iter().filter(|link| link.kind == "REPORT");
         upstream = crate::record::cves(reports.filter_map(|link| link.url.rsplit('/').next()));
     }
+    // Docker's record is about one CVE, and must merge with the record of the parent distribution.
+    if record.id.starts_with("DHI-") && upstream.len() == 1 {
+        aliases.append(&mut upstream);
+    }
     aliases.retain(|id| *id != record.id);
     Vulnerability {
         id: record.id.clone(),

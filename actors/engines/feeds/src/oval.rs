@@ -124,7 +124,12 @@ pub(crate) fn parse(
         return Err(ParseError::Format("the document has no definitions".into()));
     }
 
-    Ok(pending.finish(|definition| convert(&reader, &tables, &definition, out))?)
+    pending.finish(|definition| convert(&reader, &tables, &definition, out))?;
+    if out.items == 0 && out.statements.total > 0 {
+        let what = "no definition is for a known release and package; the format may have changed";
+        return Err(ParseError::Format(what.into()));
+    }
+    Ok(())
 }
 
 fn convert(
@@ -139,6 +144,10 @@ fn convert(
     }
 
     let tests = flatten(&definition.criteria, reader.dialect, tables);
+    if reader.has_unknown_release(&tests) {
+        out.omit("unknown_release");
+    }
+
     match reader.advisory(definition, &tests) {
         Ok(Some(advisory)) => out.advisory(advisory),
         Ok(None) if tests.is_empty() => out.omit("no_packages"),

@@ -41,9 +41,11 @@ impl<'a> Event<'a> {
 pub fn scheme(scope: &Scope, kind: RangeKind) -> Scheme {
     match scope {
         Scope::Distro { id, .. } => match id.as_str() {
-            "debian" | "ubuntu" | "echo" => Scheme::Deb,
+            "debian" | "ubuntu" | "echo" | "dhi-debian" => Scheme::Deb,
             "arch" => Scheme::Alpm,
-            "alpine" | "wolfi" | "chainguard" | "minimos" | "secureos" => Scheme::Apk,
+            "alpine" | "wolfi" | "chainguard" | "minimos" | "secureos" | "dhi-alpine" => {
+                Scheme::Apk
+            }
             _ => Scheme::Rpm,
         },
         Scope::Ecosystem { name } => match (name.as_str(), kind) {

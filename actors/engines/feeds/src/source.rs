@@ -22,7 +22,8 @@ pub use single::{UBUNTU_RELEASES, single_release};
 /// the errata of all topics (extra repositories).
 pub const AMAZON_EXTRAS: &str = "2/extras-catalog.json";
 
-/// The repository of Amazon Linux 2027, which mirrors from before that release lack.
+/// The name of Amazon Linux 2027's document. Amazon has the part after `al2027/` on a host of its own. A
+/// feed with its own base URL has it under this path.
 pub const AMAZON_2027: &str = "al2027/core/mirrors/latest/x86_64/mirror.list";
 
 /// File name suffix of the members of the `AMAZON_EXTRAS` document. Each member is the `updateinfo`
@@ -316,6 +317,7 @@ pub const SOURCES: &[Source] = &[
     others::GEMS,
     others::NPMS,
     others::SIGSTORE,
+    distros::DHI,
 ];
 
 impl Source {
@@ -341,13 +343,14 @@ impl Source {
         }
     }
 
-    /// Returns a second base URL. For NVD, it is the location of the feed files, and for Red Hat
-    /// that of [`CONTENT_SETS`]. For a feed with one document, it is a fallback or has the [`Source::successor`].
+    /// Returns a second base URL. For NVD, it is the location of the feed files, for Red Hat that of
+    /// [`CONTENT_SETS`], and for Amazon that of [`AMAZON_2027`]. For a feed with one document, it is a fallback or has the [`Source::successor`].
     #[must_use]
     pub fn second_base_url(&self) -> Option<&'static str> {
         match self.name {
             "nvd" => Some("https://nvd.nist.gov"),
             "rhel" => Some("https://security.access.redhat.com/data/metrics"),
+            "amazon" => Some("https://cdn-al2027.amazonlinux.com"),
             // CISA's own mirror, for networks that www.cisa.gov blocks.
             "kev" => Some("https://raw.githubusercontent.com/cisagov/kev-data/main"),
             // The former host, which existing mirrors still use in their paths.
@@ -374,13 +377,6 @@ impl Source {
     #[must_use]
     pub fn has_fallback(name: &str) -> bool {
         name == crate::trusted_root::FEED
-    }
-
-    /// Returns true if an update or a published copy counts as complete without the feed. The publisher
-    /// of MinimOS announced its shutdown for October 2026. Its images have a gap without the data.
-    #[must_use]
-    pub fn is_dispensable(name: &str) -> bool {
-        Self::has_fallback(name) || name == "minimos"
     }
 
     /// Returns the feed whose rows for a vulnerability this feed can retract.

@@ -279,7 +279,13 @@ impl<'a> CoverageTracker<'a> {
             *self.unscoped.entry(MissingScope::Os(package.kind)).or_default() += 1;
             return;
         };
-        self.scopes.entry(&chosen.base).or_insert((0, chosen.fetched)).0 += 1;
+        let (authority, fetched) = chosen.authority(package);
+        self.scopes.entry(authority).or_insert((0, fetched)).0 += 1;
+
+        let hardened = chosen.hardened.as_ref().filter(|it| it.scope != *authority);
+        if let Some(hardened) = hardened.filter(|it| it.is_covered || it.fetched.is_some()) {
+            self.scopes.entry(&hardened.scope).or_insert((0, hardened.fetched)).0 += 1;
+        }
         if let Some((scope, fetched)) = &chosen.disclosures {
             self.disclosures.entry(scope).or_insert((0, Some(*fetched))).0 += 1;
         }
@@ -353,9 +359,10 @@ fn cause(scope: &Scope, source: &dyn AdvisorySource) -> Option<String> {
         return Some(format!("the {feed} feed has not been downloaded yet, or a mirror omits it"));
     }
     let Scope::Distro { id, .. } = scope else { return None };
+    let reason = if id == "minimos" { "its publisher's shutdown" } else { "its license" };
     match id.as_str() {
-        "wolfi" | "chainguard" => Some(format!(
-            "the {id} feed is disabled by default because of its license: scan with \
+        "wolfi" | "chainguard" | "minimos" => Some(format!(
+            "the {id} feed is disabled by default because of {reason}: scan with \
              '--enable-feed {id}', or run 'kedgectl db update --driver {id}' for a database that \
              you update, or 'kedgectl feed driver enable {id}' for a node"
         )),

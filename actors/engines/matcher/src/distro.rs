@@ -13,6 +13,7 @@ use kedge_artifact::ubuntu;
 
 use crate::channels::Channels;
 use crate::coverage::MIRROR_REMEDY;
+use crate::hardened::{self, Hardened};
 use crate::layered::{LayeredProducts, product_tag};
 use crate::matchers::Role;
 use crate::matchers::os::source_name;
@@ -34,6 +35,7 @@ pub(crate) struct DistroData {
     /// The upstream distribution's scope, which lists vulnerabilities that this distribution has
     /// not fixed.
     pub(crate) disclosures: Option<(Scope, Timestamp)>,
+    pub(crate) hardened: Option<Hardened>,
     pub(crate) channels: Channels,
     pub(crate) layered: LayeredProducts,
     /// True for a derivative of the distribution that publishes the feed.
@@ -51,12 +53,25 @@ pub(crate) struct DistroData {
 impl DistroData {
     /// Returns the scopes to look a package up in, with their roles. Empty if there is no data.
     pub(crate) fn scopes(&self, package: &Package) -> impl Iterator<Item = (&Scope, Role)> {
-        let base =
-            self.fetched.map(|_| (self.of_backport(package).unwrap_or(&self.base), Role::Base));
+        let base = (self.of_backport(package).unwrap_or(&self.base), Role::Base);
         let everywhere = self.everywhere.iter().map(|scope| (scope, Role::Base));
         let disclosures = self.disclosures.iter().map(|(scope, _)| (scope, Role::Disclosure));
         let rest = everywhere.chain(disclosures).chain(self.channels.scopes(package));
-        base.into_iter().chain(rest.filter(|_| self.fetched.is_some()))
+
+        let applies = self.fetched.is_some() && self.replacement(package).is_none();
+        let own = std::iter::once(base).chain(rest).filter(move |_| applies);
+
+        let hardened = self.hardened.iter().filter(|it| it.fetched.is_some());
+        hardened.map(|it| (&it.scope, Role::Base)).chain(own)
+    }
+
+    fn replacement(&self, package: &Package) -> Option<&Hardened> {
+        self.hardened.as_ref().filter(|it| it.replaces_parent(package))
+    }
+
+    /// Returns the scope that answers for a package, and when its advisories were fetched.
+    pub(crate) fn authority(&self, package: &Package) -> (&Scope, Option<Timestamp>) {
+        self.replacement(package).map_or((&self.base, self.fetched), |it| (&it.scope, it.fetched))
     }
 
     /// Returns the release that a Debian backport was taken from.
@@ -90,6 +105,7 @@ impl DistroData {
 
         package.kind == self.kind
             && self.fetched.is_some()
+            && self.replacement(package).is_none()
             && (self.is_of_layered_product(package) || is_unlisted())
     }
 
@@ -196,6 +212,7 @@ const FAMILIES: &[Family] = &[
     family(TUMBLEWEED, "opensuse-tumbleweed", Rpm, Rolling),
     complete(family(&["mariner", "cbl-mariner"], "mariner", Rpm, MajorMinorThenMajor)),
     complete(family(&["azurelinux"], "azurelinux", Rpm, MajorMinorThenMajor)),
+    complete(family(&["hummingbird"], "hummingbird", Rpm, Rolling)),
     family(&["photon"], "photon", Rpm, MajorMinorThenMajor),
     complete(family(&["arch", "archarm"], "arch", Alpm, Rolling)),
 ];
@@ -283,6 +300,7 @@ pub(crate) fn choose(
         backports: fetched.and_then(|_| backports(sbom, &base, source, problems)),
         fetched,
         disclosures,
+        hardened: Hardened::of(distro, &base, source),
         channels,
         layered: LayeredProducts::of(sbom, &base, source, problems),
         is_derivative: !family.ids.contains(&distro.id.as_str()),
@@ -342,7 +360,7 @@ pub(crate) fn release_of_codename(codename: &str) -> Option<&'static str> {
 /// Returns the family and the spellings of the release, most precise first.
 fn resolve(distro: &Distro) -> Option<(&'static Family, Vec<String>)> {
     let named = |id: &str| FAMILIES.iter().find(|family| family.ids.contains(&id));
-    if let Some(family) = named(&distro.id) {
+    if let Some(family) = named(hardened::parent_of(distro).unwrap_or(&distro.id)) {
         return releases(family, distro).map(|versions| (family, versions));
     }
     derived(distro)
@@ -495,6 +513,9 @@ mod tests {
         check(distro("postmarketos", "v27.03", "", "alpine", ""), "none");
         check(distro("wolfi", "20230201", "", "", ""), "wolfi:rolling");
         check(distro("almalinux", "9.3", "", "rhel centos fedora", ""), "almalinux:9.3,9");
+        check(distro("dhi", "3.24", "", "alpine", ""), "alpine:3.24");
+        check(distro("dhi", "13", "", "", ""), "debian:13");
+        check(distro("hummingbird", "20251124", "", "fedora rhel", ""), "hummingbird:rolling");
         check(distro("rocky", "8.9", "", "rhel centos fedora", ""), "rocky:8.9,8");
         check(distro("centos", "9", "", "rhel fedora", ""), "rhel:9");
         check(distro("rhel", "9.3", "", "fedora", ""), "rhel:9.3,9");

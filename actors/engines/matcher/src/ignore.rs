@@ -109,8 +109,9 @@ impl Suppressor<'_> {
             );
             return Some(("owned_by_os_package", reason));
         }
-        let distro = self.distro.filter(|distro| distro.fetched.is_some())?;
-        let label = distro.base.label();
+        let distro = self.distro?;
+        let (scope, Some(_)) = distro.authority(owner) else { return None };
+        let label = scope.label();
         if covers(&verdicts.not_affected, draft) {
             let reason =
                 format!("the owning package {} is not affected according to {label}", owner.name);

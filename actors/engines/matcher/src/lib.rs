@@ -44,6 +44,7 @@ pub mod risk;
 mod severity;
 
 mod errata;
+mod hardened;
 mod headers;
 mod ignore;
 mod vex;

@@ -7,6 +7,7 @@
 use kedge_artifact::package::{Package, PackageDetails, PackageKind};
 use kedge_artifact::sbom::Sbom;
 
+use crate::hardened::is_built_by_docker;
 use crate::matchers::os::source_name;
 
 /// Endings of words that name a team or a role in the maintainer field.
@@ -87,7 +88,9 @@ pub fn has_vendor_builds(sbom: &Sbom) -> bool {
 /// Returns true if a vendor built the package. For a derivative distribution (`is_derivative`), an
 /// unknown `Vendor` tag may be the distribution's own.
 pub(crate) fn is_vendor_build(package: &Package, is_derivative: bool) -> bool {
-    if !matches!(package.kind, PackageKind::Deb | PackageKind::Rpm | PackageKind::Apk) {
+    if !matches!(package.kind, PackageKind::Deb | PackageKind::Rpm | PackageKind::Apk)
+        || is_built_by_docker(package)
+    {
         return false;
     }
     let version = package.version.to_ascii_lowercase();
@@ -97,7 +100,9 @@ pub(crate) fn is_vendor_build(package: &Package, is_derivative: bool) -> bool {
     }
     if let PackageDetails::Rpm { vendor, .. } = &package.details {
         let is_known = vendor.is_empty() || has(&vendor.to_ascii_lowercase(), &RPM_DISTRIBUTORS);
-        return !is_known && !is_derivative;
+        // Some of Amazon's packages name only the build system.
+        let is_amazons = vendor == "Koji" && version.contains(".amzn");
+        return !is_known && !is_amazons && !is_derivative;
     }
     let mut words = version.split(|c: char| !c.is_ascii_alphabetic());
     package.kind == PackageKind::Deb

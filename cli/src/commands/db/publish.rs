@@ -78,7 +78,7 @@ fn check(session: &Session, dataset: &Dataset) -> Result<(), Failure> {
     }
 
     let defaults = SOURCES.iter().filter(|source| source.default_enabled).map(|it| it.name);
-    let missing = defaults.filter(|name| !feeds.contains(*name) && !Source::is_dispensable(name));
+    let missing = defaults.filter(|name| !feeds.contains(*name) && !Source::has_fallback(name));
     let mut failures = report.failures;
     failures.extend(missing.map(|name| format!("feed {name}: the data is missing or incomplete")));
 

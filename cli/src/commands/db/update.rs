@@ -282,7 +282,7 @@ fn no_feeds_error(outcome: &SyncOutcome) -> Failure {
 fn finish(outcome: &SyncOutcome, exit: Exit) -> Result<Exit, Failure> {
     let mut failed = failed(outcome);
     // A warning is enough for a feed that most scans can do without.
-    failed.retain(|name| !Source::is_dispensable(name));
+    failed.retain(|name| !Source::has_fallback(name));
     if failed.is_empty() {
         return Ok(exit);
     }

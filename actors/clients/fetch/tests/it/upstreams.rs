@@ -79,9 +79,13 @@ async fn a_broken_index_falls_back_to_the_known_releases() {
 
 /// Writes a repository whose one erratum fixes `package`, or that has no `updateinfo`.
 fn repository(place: &TestDir, name: &str, package: Option<&str>) {
-    let list = format!("https://{AMAZON}/2/{name}/stable/x86_64/5454bd\n");
-    place.put(&format!("{AMAZON}/2/{name}/latest/x86_64/mirror.list"), list.as_bytes());
-    let repodata = format!("{AMAZON}/2/{name}/stable/x86_64/5454bd/repodata");
+    repository_at(place, &format!("{AMAZON}/2/{name}"), package);
+}
+
+fn repository_at(place: &TestDir, base: &str, package: Option<&str>) {
+    let list = format!("https://{base}/stable/x86_64/5454bd\n");
+    place.put(&format!("{base}/latest/x86_64/mirror.list"), list.as_bytes());
+    let repodata = format!("{base}/stable/x86_64/5454bd/repodata");
     let entry = package.map(|package| {
         let errata = String::from_utf8(testdata("updateinfo.xml")).unwrap();
         let errata = errata.replace("openssl-libs", package).replace("939", package);
@@ -176,4 +180,29 @@ async fn a_topic_name_cannot_leave_the_extras_directory() {
     place.put(&format!("{AMAZON}/2/extras-catalog.json"), br#"{"topics": [{"n": "../core"}]}"#);
     let outcome = run(&options(&place, &["amazon"], 0), None).await;
     assert!(reason(&outcome, "amazon").contains("not a valid directory name"));
+}
+
+#[tokio::test]
+async fn amazon_linux_2027_is_on_its_own_host() {
+    let place = TestDir::new();
+    repository_at(&place, "cdn-al2027.amazonlinux.com/core/mirrors", Some("bash"));
+
+    let outcome = run(&options(&place, &["amazon"], 0), None).await;
+    assert!(!opened(&outcome).candidates(&distro("amazon", "2027"), "bash").unwrap().is_empty());
+}
+
+#[tokio::test]
+async fn the_version_of_leap_may_have_a_suffix_and_an_unknown_form_fails() {
+    for (version, is_known) in [("16.0+leap", true), ("16.0~leap", false)] {
+        let place = TestDir::new();
+        let path = "ftp.suse.com/pub/projects/security/oval/opensuse.leap.16.0.xml.bz2";
+        place.put(path, &leap(version));
+
+        let outcome = run(&options(&place, &["opensuse"], 0), None).await;
+        if is_known {
+            assert!(opened(&outcome).coverage(&distro("opensuse-leap", "16.0")).is_some());
+        } else {
+            assert!(reason(&outcome, "opensuse").contains("no definition is for a known release"));
+        }
+    }
 }

@@ -1,10 +1,11 @@
-//! pnpm's `pnpm-lock.yaml`, lockfile versions 5 to 9.
+//! pnpm's `pnpm-lock.yaml`, lockfile versions 5 to 9 and 13.
 //!
 //! Source: pnpm/spec, lockfile/5.2.md, 6.0.md and 9.0.md. `packages` is keyed by `/name/1.0.0_peer`
 //! (5), `/name@1.0.0(peer@2)` (6) or `name@1.0.0` (9). Since version 9, dependency edges are in
 //! `snapshots`. Packages from repositories, archives and directories are keyed by their source, and
 //! have their version in the entry. Up to version 6, each package has a `dev` flag. Direct
-//! dependencies are in `importers`, or at the top level of older single-project files.
+//! dependencies are in `importers`, or at the top level of older single-project files. Version 13 calls
+//! them `projects`, and has the edges in `packages` again.
 
 use super::names::{Source, is_local_directory, is_own_lock, is_version, listed, split};
 use crate::development;
@@ -15,13 +16,14 @@ use crate::yaml::{self, Yaml};
 use crate::{CatalogResult, Cataloger, CatalogerInput, Reads, Want};
 use kedge_artifact::package::PackageKind;
 use kedge_artifact::provenance::Provenance;
+use std::borrow::Cow;
 use std::collections::HashMap;
 
 pub(crate) const CATALOGER: Cataloger = Cataloger {
     name: "pnpm-lock",
     about: "Node modules locked by pnpm: pnpm-lock.yaml",
     reads: Reads::Declared,
-    version: 6,
+    version: 7,
     endings: &["pnpm-lock.yaml"],
     wants,
     catalog,
@@ -56,6 +58,11 @@ fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
         }
         let version = document.field("lockfileVersion").unwrap_or_default();
         let major = version.split('.').next().and_then(|text| text.parse::<u32>().ok());
+        if !matches!(major, Some(5..=9 | 13)) {
+            let what = format_args!("unknown lockfileVersion {version:?}; upgrade kedge");
+            lock.degraded("pnpm_lock_malformed", what);
+        }
+
         let slashed = major.unwrap_or(9) < 6;
         Reader { lock: &mut lock, slashed, keys: HashMap::new() }.read(document);
 
@@ -65,8 +72,11 @@ fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
 
     let found = lock.finish();
     let mut found = if has_flags { found } else { development::mark_by_roots(found) };
-    let importers = documents.iter().filter_map(|it| it.get("importers")).flat_map(Yaml::entries);
-    let members = importers.map(|(directory, _)| directory.to_string()).filter(|it| it != ".");
+    let members = documents
+        .iter()
+        .flat_map(importers)
+        .map(|(directory, _)| directory.to_string())
+        .filter(|it| it != ".");
     for member in members.take(PATTERNS_MAX) {
         found.purpose.get_or_insert_default().workspaces.push(member);
     }
@@ -79,10 +89,16 @@ fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
     found
 }
 
+fn importers<'d, 'a>(document: &'d Yaml<'a>) -> &'d [(Cow<'a, str>, Yaml<'a>)] {
+    let projects = document.get("importers").or_else(|| document.get("projects"));
+    projects.map(Yaml::entries).unwrap_or_default()
+}
+
 /// pnpm 11 and later prepend a document that locks pnpm itself for every platform.
 fn is_of_pnpm(document: &Yaml<'_>) -> bool {
-    let importers = document.get("importers").map(Yaml::entries).unwrap_or_default();
-    importers.iter().any(|(_, importer)| importer.get("packageManagerDependencies").is_some())
+    importers(document)
+        .iter()
+        .any(|(_, importer)| importer.get("packageManagerDependencies").is_some())
 }
 
 struct Reader<'l, 'a> {
@@ -126,8 +142,8 @@ impl<'a> Reader<'_, 'a> {
 
     /// Collects the direct dependencies of the lock file's projects.
     fn projects(&mut self, document: &'a Yaml<'a>) {
-        let importers = document.get("importers").map(Yaml::entries).unwrap_or_default();
-        let members = importers.iter().map(|(member, project)| (member.as_ref(), project));
+        let members =
+            importers(document).iter().map(|(member, project)| (member.as_ref(), project));
         for (member, project) in members.chain([("", document)]) {
             let lists = [
                 ("dependencies", false),
@@ -269,6 +285,22 @@ mod tests {
         let project = "lockfileVersion: '9.0'\npackages:\n  a@1.0.0: {}\n";
         let found = read(format!("---\n{own}---\n{project}").as_bytes());
         assert_eq!(purls(&found), ["pkg:npm/a@1.0.0"]);
+    }
+
+    #[test]
+    fn version_13_has_projects() {
+        let text = r#"{"lockfileVersion": "13.0",
+            "projects": {".": {"dependencies": {"a": "1.0.0",}, "devDependencies": {"c": "1.0.0",},},},
+            "packages": {"a@1.0.0": {"dependencies": {"b": "1.0.0",},}, "b@1.0.0": {}, "c@1.0.0": {},},
+        }"#;
+        let found = read(text.as_bytes());
+
+        assert_eq!(found.problems, []);
+        let development: Vec<_> = found.packages.iter().map(|it| it.development).collect();
+        assert_eq!(development, [false, false, true]);
+
+        let unknown = read(text.replace("13.0", "14.0").as_bytes());
+        assert!(unknown.problems[0].is_gap());
     }
 
     #[test]

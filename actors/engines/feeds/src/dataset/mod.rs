@@ -67,7 +67,7 @@ pub use touched::{ScoreFilter, touched};
 
 /// Version of the normalization logic. Increment it when the same input produces different records,
 /// so that unchanged inputs are parsed again.
-pub const NORMALIZER_VERSION: u32 = 16;
+pub const NORMALIZER_VERSION: u32 = 17;
 
 /// Name suffix of a part that contains the releases dropped by upstream.
 pub const RETIRED: &str = "#retired";

@@ -115,7 +115,10 @@ fn suse_releases(package: &str, version: &str) -> Vec<Scope> {
     } else {
         return Vec::new();
     };
-    vec![record::distro(id, version, channel)]
+
+    // The version of Leap's package is `16.0+leap`.
+    let release = version.split_once('+').map_or(version, |(release, _)| release);
+    vec![record::distro(id, release, channel)]
 }
 
 /// Returns `3.0` for `azurelinux-3.0-oval.xml`. Such a document covers one release but does not

@@ -134,14 +134,26 @@ impl Reader<'_> {
             return id == self.driver && version == release;
         }
 
-        let family = match self.document {
-            name if name.starts_with("suse.linux.enterprise.server.") => "sles",
-            name if name.starts_with("suse.") => "sle-micro",
-            name if name.starts_with("opensuse.leap.") => "opensuse-leap",
-            name if name.starts_with("opensuse.") => "opensuse-tumbleweed",
-            _ => id.as_str(),
+        self.is_of_family(id) && record::is_release(version)
+    }
+
+    fn is_of_family(&self, id: &str) -> bool {
+        match self.document {
+            name if name.starts_with("suse.linux.enterprise.server.") => id == "sles",
+            name if name.starts_with("suse.") => id == "sle-micro",
+            name if name.starts_with("opensuse.leap.") => id == "opensuse-leap",
+            name if name.starts_with("opensuse.") => id == "opensuse-tumbleweed",
+            _ => true,
+        }
+    }
+
+    /// Returns true if a test is for the document's distribution, in a release of an unknown form.
+    pub(super) fn has_unknown_release(&self, tests: &[Test]) -> bool {
+        let is_unknown = |scope: &Scope| {
+            matches!(scope, Scope::Distro { id, version, .. }
+                if self.is_of_family(id) && !record::is_release(version))
         };
-        id == family && record::is_release(version)
+        tests.iter().filter_map(|test| test.gate.platforms.as_deref()).flatten().any(is_unknown)
     }
 
     /// Azure Linux lists source packages; the other vendors list binary packages.

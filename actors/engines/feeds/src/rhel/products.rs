@@ -173,6 +173,10 @@ impl Helper<'_> {
 fn release(cpe: &str) -> Option<Scope> {
     let mut words = cpe.split(':').skip(2);
     let (vendor, product, version) = (words.next()?, words.next()?, words.next()?);
+    if (vendor, product) == ("redhat", "hummingbird") {
+        return Some(record::distro("hummingbird", "rolling", ""));
+    }
+
     let major = version.split('.').next().unwrap_or(version);
     // Releases 3 and 4 predate module labels, source packages and most of the data.
     let supported = major.parse::<u32>().is_ok_and(|major| major >= 5);

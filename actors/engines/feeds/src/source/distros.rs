@@ -127,11 +127,12 @@ pub(super) const CHAINGUARD: Source = Source {
 
 pub(super) const MINIMOS: Source = Source {
     name: "minimos",
-    description: "MinimOS",
+    description: "MinimOS; disabled by default because its publisher announced its shutdown",
     attribution: "Minimus",
     is_redistributable: true,
     base_url: "https://packages.mini.dev",
     documents: Documents::Listed(&[archive("advisories/secdb/security.json", None, None)]),
+    default_enabled: false,
     ..DISTRO
 };
 
@@ -177,7 +178,7 @@ pub(super) const UBUNTU: Source = Source {
 
 pub(super) const RHEL: Source = Source {
     name: "rhel",
-    description: "Red Hat Enterprise Linux, its support streams and layered products, including unfixed vulnerabilities",
+    description: "Red Hat Enterprise Linux, its support streams, layered products and hardened images, including unfixed vulnerabilities",
     license: "CC-BY-4.0",
     attribution: "Red Hat",
     is_redistributable: true,
@@ -335,5 +336,22 @@ pub(super) const ECHO: Source = Source {
     documents: Documents::Listed(&[archive("data.json", None, None)]),
     format: Format::Echo,
     document_bytes_max: STREAM_DOCUMENT_BYTES,
+    ..DISTRO
+};
+
+pub(super) const DHI: Source = Source {
+    name: "dhi",
+    description: "Docker Hardened Images, from osv.dev",
+    license: "Apache-2.0",
+    attribution: "Docker, through OSV.dev",
+    base_url: OSV_BASE,
+    documents: Documents::Listed(&[archive(
+        "Docker%20Hardened%20Images/all.zip",
+        None,
+        Some("Docker Hardened Images"),
+    )]),
+    format: Format::Osv,
+    interval_minutes: 360,
+    document_bytes_max: 1 << 30,
     ..DISTRO
 };

@@ -6,7 +6,9 @@ use super::{
 use kedge_artifact::advisory::Scope;
 
 /// Feeds whose name differs from their distribution IDs.
-const DISTRIBUTIONS: [(&str, &[&str]); 5] = [
+const DISTRIBUTIONS: [(&str, &[&str]); 7] = [
+    ("dhi", &["dhi-alpine", "dhi-debian"]),
+    ("rhel", &["rhel", "hummingbird"]),
     ("alpine-rejections", &["alpine"]),
     ("debian-advisories", &["debian"]),
     ("alma", &["almalinux"]),

@@ -6,6 +6,7 @@ mod conda;
 mod debian;
 mod errata;
 mod go;
+mod hardened;
 mod oracle;
 mod photon;
 mod products;

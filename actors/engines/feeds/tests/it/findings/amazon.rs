@@ -48,3 +48,17 @@ fn a_fix_for_the_default_kernel_applies_to_all_older_versions() {
     let tool = findings(&data, "amzn:2023", rpm("bpftool", "5.15.0-1", ""));
     assert_eq!(tool, ["ALAS-2030-1 high 0:6.1.130-2"]);
 }
+
+#[test]
+fn a_package_that_names_only_the_build_system_is_amazons() {
+    let data = dataset(&[repository(AL2023, &["widget"], "1.0")]);
+
+    for (version, count) in [("1.0-1.amzn2023", 1), ("1.0-1.other", 0)] {
+        let vendor = "Koji".to_owned();
+        let details =
+            kedge_artifact::package::PackageDetails::Rpm { epoch: None, module: None, vendor };
+        let package = kedge_artifact::package::Package { details, ..rpm("widget", version, "") };
+
+        assert_eq!(super::scan(&data, "amzn:2023", package).findings.len(), count);
+    }
+}

@@ -266,3 +266,16 @@ fn the_fix_of_a_newer_minor_release_than_the_affected_one_is_the_fix_of_the_main
     assert_eq!(library(&older, "rhel:9.9", "1.0-3.el9_9"), CLEAN);
     assert_eq!(library(&newer, "rhel:9.9", "1.0-3.el9_9"), ["CVE-2030-0001 high NotFixed"]);
 }
+
+#[test]
+fn a_hardened_image_has_its_own_statements() {
+    let fix = |purl| Statement { cpe: "hummingbird:1", ..fixed("hummingbird-1", purl) };
+    let source = fix("widget@1.0-2.hum1?arch=src");
+    let vex = [source, fix("widget-libs@1.0-2.hum1?arch=x86_64"), FEED_OPEN];
+
+    for (form, data) in forms(&vex, &[source, FEED_OPEN]) {
+        let expected = ["CVE-2030-0001 high 0:1.0-2.hum1"];
+        assert_eq!(library(&data, "hummingbird:20251124", "1.0-1.hum1"), expected, "{form}");
+        assert_eq!(library(&data, "hummingbird:20251124", "1.0-2.hum1"), CLEAN, "{form}");
+    }
+}

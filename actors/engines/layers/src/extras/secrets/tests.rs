@@ -436,7 +436,13 @@ fn files_that_are_not_searched() {
     ] {
         assert!(!rules.reads(path), "{path}");
     }
-    for path in ["app/.env", "app/yarn.lock", "root/.ssh/id_rsa", "app/tests/key.pem", "etc/ssl/private/k.pem"] {
+    for path in [
+        "app/.env",
+        "app/yarn.lock",
+        "root/.ssh/id_rsa",
+        "app/tests/key.pem",
+        "etc/ssl/private/k.pem",
+    ] {
         assert!(rules.reads(path), "{path}");
     }
 }
