@@ -84,5 +84,5 @@ fn a_minimos_image_has_a_gap_that_names_its_disabled_feed() {
     let scan = home.run(&["scan", "dir:root", "--offline", "--fail-on", "high"]);
 
     assert_eq!(scan.code, 1, "{scan:?}");
-    assert!(scan.stderr.contains("--enable-feed minimos"), "{scan:?}");
+    assert!(scan.stdout.contains("--enable-feed minimos"), "{scan:?}");
 }

@@ -94,6 +94,11 @@ pub(crate) async fn check_answers(
         for gap in gaps.into_iter().flatten() {
             gap.as_object_mut().unwrap().remove("message");
         }
+        // Only enabled feeds are absent, and this one is now disabled by default.
+        let feeds = was.as_array_mut().into_iter().flatten();
+        for absent in feeds.filter_map(|feed| feed.get_mut("kedge_absent")?.as_array_mut()) {
+            absent.retain(|name| name != "minimos");
+        }
         if path.starts_with("/v2/policies") {
             forget_default_rules(&mut was);
         }

@@ -107,7 +107,7 @@ use crate::development::Purpose;
 use crate::limits::{NEED_BYTES_MAX, NEEDS_MAX, OWNED_FILE_BYTES, PATH_BYTES_MAX};
 use kedge_artifact::distro::Distro;
 use kedge_artifact::license::{LicenseTexts, Licensing};
-use kedge_artifact::package::{Package, PackageKind};
+use kedge_artifact::package::{Package, PackageKind, SourcePackage};
 use kedge_artifact::problem::Problem;
 use kedge_artifact::project::Fingerprint;
 use serde::{Deserialize, Serialize};
@@ -159,9 +159,12 @@ pub struct CatalogResult {
     pub license_texts: LicenseTexts,
     /// Set for a `go.sum`. The squash finds the packages.
     pub module_sums: Vec<ModuleSum>,
+    /// Set for a wheel's SBOM: the RPMs that its libraries were copied from. The squash finds the libraries.
+    pub copied_from: Vec<SourcePackage>,
 }
 
 pub use go_sum::ModuleSum;
+pub use python::auditwheel::ENDING as WHEEL_SBOM_ENDING;
 pub use python::handwritten::REQUIREMENTS_INCOMPLETE;
 
 /// Problem code for a file that lists packages without a version.
@@ -528,4 +531,4 @@ pub fn version() -> String {
 }
 
 /// Incremented when a change to layer reading or to the squash changes the output.
-pub const FACTS_VERSION: u32 = 17;
+pub const FACTS_VERSION: u32 = 18;

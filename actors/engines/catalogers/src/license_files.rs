@@ -8,9 +8,9 @@ use kedge_sbom::licenses::{FileRole, read_file};
 
 pub(crate) const CATALOGER: Cataloger = Cataloger {
     name: "license-files",
-    about: "the licenses and copyright lines of packages: LICENSE, COPYING, NOTICE",
+    about: "the licenses and copyright lines of packages: LICENSE, COPYING, NOTICE, *.nuspec",
     reads: Reads::Installed,
-    version: 1,
+    version: 2,
     endings: &[],
     wants,
     catalog,
@@ -18,6 +18,8 @@ pub(crate) const CATALOGER: Cataloger = Cataloger {
 
 /// Packages from Windows mark every file as executable. Those of a program's size are scanned as programs.
 const EXECUTABLE_BYTES_MAX: u64 = 40 << 10;
+
+const NUSPEC: &str = ".nuspec";
 
 fn role(path: &str) -> Option<FileRole> {
     let name = file_name(path);
@@ -38,7 +40,7 @@ fn is_vendored_manifest(path: &str) -> bool {
 fn wants(path: &str, mode: u32, size: u64) -> Want {
     let may_be_program =
         || mode & 0o111 != 0 && (size > EXECUTABLE_BYTES_MAX || path.contains("bin/"));
-    let is_evidence = role(path).is_some() || is_vendored_manifest(path);
+    let is_evidence = role(path).is_some() || is_vendored_manifest(path) || path.ends_with(NUSPEC);
 
     if is_evidence && (1..=LICENSE_FILE_BYTES_MAX).contains(&size) && !may_be_program() {
         // Unlike a whole file, a head adds no digest to the stored file list.
@@ -53,11 +55,25 @@ fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
         return CatalogResult { licensing: declaration(file.bytes), ..CatalogResult::default() };
     }
 
+    if file.path.ends_with(NUSPEC) {
+        return CatalogResult { licensing: nuspec(file.bytes), ..CatalogResult::default() };
+    }
+
     let mut license_texts = LicenseTexts::new();
     let licensing =
         role(file.path).map(|role| Box::new(read_file("", role, file.bytes, &mut license_texts)));
 
     CatalogResult { licensing, license_texts, ..CatalogResult::default() }
+}
+
+/// Returns the expression of a NuGet package. It is empty if the package names a license file instead.
+fn nuspec(manifest: &[u8]) -> Option<Box<Licensing>> {
+    let root = listing::xml::lenient_document(manifest).ok()?;
+    let metadata = root.child("metadata")?;
+
+    let is_expression = metadata.child("license")?.attribute("type") == Some("expression");
+    let expression = metadata.text_of("license").filter(|_| is_expression).map(text::cut);
+    Some(Box::new(Licensing { expression: expression.unwrap_or_default(), ..Licensing::default() }))
 }
 
 /// Returns the `license` of a `Cargo.toml` as the expression.

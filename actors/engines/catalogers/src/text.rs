@@ -68,10 +68,10 @@ pub(crate) fn stanzas<'a>(text: &'a str, mut each: impl FnMut(Stanza<'a>) -> boo
     }
 }
 
-/// Parses a message header: the fields before the first empty line.
+/// Parses a message header: the fields before the first empty line. A line of spaces continues a field.
 pub(crate) fn header(text: &str) -> Stanza<'_> {
     let mut stanza = Stanza { line: 1, ..Stanza::default() };
-    for line in text.lines().take_while(|line| !line.trim().is_empty()) {
+    for line in text.lines().take_while(|line| !line.is_empty()) {
         stanza.line(line);
     }
     stanza

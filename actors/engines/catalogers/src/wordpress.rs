@@ -4,8 +4,8 @@
 //! within the first 8 KiB of a file directly in the plugin's directory. The directory name is the
 //! plugin's name in the catalog and in advisories.
 
-use crate::{CatalogResult, Cataloger, CatalogerInput, Reads, Want, blank, text};
-use kedge_artifact::package::{Package, PackageKind};
+use crate::{CatalogResult, Cataloger, CatalogerInput, Reads, Want, blank, cpe, text};
+use kedge_artifact::package::{Package, PackageDetails, PackageKind};
 
 pub(crate) const CATALOGER: Cataloger = Cataloger {
     name: "wordpress-plugin",
@@ -49,6 +49,39 @@ fn package(content: &str, path: &str) -> Option<Package> {
     text::push_license(&mut package.licenses, header(content, "License").unwrap_or(""));
     package.origin = header(content, "Author").map(text::cut);
     Some(package)
+}
+
+/// Returns WordPress or the plugin that a Composer package of the type `kind` installs. Their advisories do
+/// not use Composer's names.
+pub(crate) fn of_composer(composer: &Package, kind: &str) -> Option<Package> {
+    let (vendor, name) = composer.name.split_once('/')?;
+    let version = composer.version.trim_start_matches('v');
+
+    // A branch has no version. It is a site's own code, unless it comes from the public directory.
+    let is_release = version.starts_with(|c: char| c.is_ascii_digit());
+    let version = if is_release { version } else { "" };
+
+    let package = match kind {
+        "wordpress-core" => {
+            let name = cpe::name('a', "wordpress", "wordpress", version, "");
+            let details =
+                PackageDetails::Program { evidence: "composer-type".to_owned(), cpes: vec![name] };
+            let core = blank::installed_with_purl(PackageKind::Binary, "wordpress", version, &[])?;
+            Package { details, ..core }
+        }
+        "wordpress-plugin" | "wordpress-muplugin"
+            if is_release || vendor == "wpackagist-plugin" =>
+        {
+            blank::installed_with_purl(PackageKind::Wordpress, name, version, &[])?
+        }
+        _ => return None,
+    };
+
+    Some(Package {
+        development: composer.development,
+        licenses: composer.licenses.clone(),
+        ..package
+    })
 }
 
 /// Returns the value of a header line, ignoring leading whitespace and comment characters.

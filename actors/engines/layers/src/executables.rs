@@ -6,7 +6,9 @@ use crate::stack::{Place, Stack, VisibleEntry};
 use kedge_artifact::problem::{
     ENTRY_POINT_UNIDENTIFIED, EXECUTABLE_UNIDENTIFIED, EXECUTABLES_CUT, Problem,
 };
-use kedge_catalogers::binary::{NATIVE_IMAGE_NOT_READ, PACKED_NOT_READ, PROGRAM_VERSION_UNKNOWN};
+use kedge_catalogers::binary::{
+    NATIVE_IMAGE_NOT_READ, PACKED_NOT_READ, PROGRAM_VERSION_UNKNOWN, PYINSTALLER,
+};
 use std::collections::HashSet;
 
 const UNIDENTIFIED: &str =
@@ -53,6 +55,14 @@ pub(crate) fn account(
         if [NATIVE_IMAGE_NOT_READ, PACKED_NOT_READ].contains(&problem.code.as_str()) && is_owned() {
             let what = "only the package that owns this packed executable was checked";
             *problem = Problem::info("packed_executable_owned", &*problem.place, what);
+        } else if problem.code == PACKED_NOT_READ
+            && problem.message.contains(PYINSTALLER)
+            && installations.has_own_python(&file.path)
+        {
+            let what = "only the Python, libraries and package metadata beside this PyInstaller \
+                 program were checked";
+            *problem = Problem::info("packed_executable_directory", &*problem.place, what);
+            companions.push(content(file));
         }
         true
     });

@@ -18,7 +18,8 @@ pub(crate) struct Installations<'s> {
     paths: HashSet<String>,
     /// The versions of the identified programs that no package owns, by prefix and name.
     programs: HashMap<(&'s str, &'s str), Vec<&'s str>>,
-    has_python: bool,
+    /// The directories of the Python interpreters and their libraries.
+    pythons: HashSet<&'s str>,
 }
 
 impl<'s> Installations<'s> {
@@ -29,13 +30,13 @@ impl<'s> Installations<'s> {
         homes: HashSet<String>,
     ) -> Self {
         let mut installations =
-            Self { stack, owners, paths: homes, programs: HashMap::new(), has_python: false };
+            Self { stack, owners, paths: homes, programs: HashMap::new(), pythons: HashSet::new() };
 
         for Sighting { package, path, .. } in sightings {
             if package.kind == PackageKind::Python {
                 installations.add_record(split(path).0);
             } else if package.kind == PackageKind::Binary {
-                installations.has_python |= package.name == "python";
+                installations.pythons.extend((package.name == "python").then(|| split(path).0));
                 if !owners.contains_key(path) {
                     let key = (prefix_of(path), package.name.as_str());
                     installations.programs.entry(key).or_default().push(&package.version);
@@ -64,7 +65,7 @@ impl<'s> Installations<'s> {
 
         // A virtual environment may have a copy of its interpreter's launcher.
         if product == "python" && self.stack.find(&format!("{prefix}/pyvenv.cfg")).is_some() {
-            return self.has_python;
+            return !self.pythons.is_empty();
         }
 
         // The library of Python 3.11 does not identify `python3.9`.
@@ -73,6 +74,17 @@ impl<'s> Installations<'s> {
             !series.contains('.') || format!("{version}.").starts_with(&format!("{series}."))
         };
         self.programs.get(&(prefix, product)).is_some_and(|it| it.iter().any(is_in_series))
+    }
+
+    /// Returns true if an executable has its own Python beside it. Since version 6, PyInstaller puts it into
+    /// `_internal`.
+    pub(crate) fn has_own_python(&self, path: &str) -> bool {
+        let directory = split(path).0;
+        let internal = format!("{directory}/_internal");
+
+        // A shared `bin` directory may have an interpreter and unrelated programs.
+        self.pythons.contains(internal.trim_start_matches('/'))
+            || self.pythons.contains(directory) && prefix_of(path) == directory
     }
 
     /// Returns true if the executable only starts software that is identified.

@@ -63,4 +63,5 @@ pub mod test_data;
 pub mod tree;
 mod uncovered;
 mod unknown_system;
+mod wheels;
 pub mod windows;

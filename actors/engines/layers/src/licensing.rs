@@ -16,7 +16,7 @@ const COPIES_MAX: usize = 3;
 struct LicenseFiles<'s> {
     /// Paths and contents, by the directory of their package.
     by_directory: HashMap<&'s str, Vec<(&'s str, &'s Licensing)>>,
-    /// The directories of Go's module cache, by `NAME@VERSION`.
+    /// The directories in Go's module cache and NuGet's packages folders, by `NAME@VERSION`.
     cached: HashMap<String, &'s str>,
     texts: HashMap<&'s String, &'s String>,
 }
@@ -70,6 +70,9 @@ impl Squash<'_> {
             files.by_directory.entry(directory).or_default().push((path, licensing));
             if let Some((_, module)) = directory.split_once("pkg/mod/") {
                 files.cached.insert(module.replace('!', ""), directory);
+            } else if path.ends_with(".nuspec") {
+                let (parent, version) = split(directory);
+                files.cached.insert(format!("{}@{version}", split(parent).1), directory);
             }
         }
         files
@@ -142,7 +145,7 @@ fn directories(package: &Package, files: &LicenseFiles<'_>) -> Vec<String> {
 
     let mut directories: Vec<String> =
         package.locations.iter().take(COPIES_MAX).flat_map(|it| of_copy(&it.path)).collect();
-    if package.kind == PackageKind::Go {
+    if matches!(package.kind, PackageKind::Go | PackageKind::Nuget) {
         directories.extend(
             files
                 .cached

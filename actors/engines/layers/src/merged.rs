@@ -35,6 +35,10 @@ pub(crate) fn add(
         owner_text.push('@');
         owner_text.push_str(origin);
     }
+    // A distribution's patched build of a library must not hide another build of the same version.
+    if let (PackageKind::Binary, Some(source)) = (package.kind, &package.source) {
+        owner_text.extend(source.version.as_deref());
+    }
     // The project's own code must not hide a registry package of the same name and version.
     if matches!(package.kind, PackageKind::Npm | PackageKind::Python) {
         owner_text.push_str(Provenance::of(&package.purl).as_str());

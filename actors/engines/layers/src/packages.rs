@@ -45,6 +45,8 @@ impl<'a> Squash<'a> {
         sbom_file::keep_unseen(&mut others, |sighting| &sighting.package);
         jvm::keep_undescribed(&mut others, |sighting| &sighting.package, |it| &it.path);
         self.name_archives(&mut others);
+        self.remove_replaced_distributions(&mut others);
+        self.add_wheel_sources(&mut others);
         let homes = os.iter().chain(&others).filter_map(home_of).collect();
         let mut merged: BTreeMap<Key, Package> = BTreeMap::new();
         for mut sighting in os {

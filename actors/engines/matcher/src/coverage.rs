@@ -12,7 +12,7 @@ use kedge_artifact::time::Timestamp;
 use kedge_products::catalog;
 
 use crate::matchers::kinds::{self, Data};
-use crate::matchers::{CPE, Context, Plan, os, place};
+use crate::matchers::{CPE, Context, Plan, conda, os, place};
 use crate::rating::Ratings;
 use crate::support;
 
@@ -213,6 +213,7 @@ impl CountedIn {
             Data::Distro if context.distro.is_some_and(|it| it.is_vendor_build(package)) => None,
             Data::Distro => return Self::Distribution,
             Data::Ecosystem(_) => kind.ecosystem(),
+            Data::Cpe(_) if conda::is_namesake(package) => kinds::ecosystem_of(PackageKind::Python),
             Data::EcosystemOrCpe(..) if !context.lacks_ecosystem(package.kind) => kind.ecosystem(),
             Data::EcosystemOrCpe(..) | Data::Cpe(_) | Data::Nowhere => None,
         };
@@ -245,7 +246,7 @@ impl<'a> CoverageTracker<'a> {
         source: &dyn AdvisorySource,
     ) -> CountedIn {
         // A product may need an ecosystem's data in addition to NVD's.
-        if matches!(kinds::of(package.kind).data, Data::Cpe(_)) {
+        if matches!(kinds::of(package.kind).data, Data::Cpe(_)) && !conda::is_namesake(package) {
             let is_looked_up = |it: &&Scope| plan.lookups.iter().any(|lookup| lookup.scope == *it);
             for other in kinds::ecosystems().filter(is_looked_up) {
                 self.count_in(CountedIn::Scope(other), package, context, source);

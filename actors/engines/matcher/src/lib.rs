@@ -91,7 +91,7 @@ pub use windows::is_windows;
 
 /// Version of the matching rules, and part of the cache key for results. Increment it whenever the
 /// same inputs would produce a different result.
-pub const RULES_VERSION: &str = "24";
+pub const RULES_VERSION: &str = "25";
 
 #[derive(Debug, Clone, Default)]
 pub struct MatchOptions {

@@ -125,7 +125,8 @@ fn cpes(product: &Product) -> Vec<String> {
 }
 
 fn packages(product: &Product) -> Vec<String> {
-    product.packages.iter().chain([&product.name]).cloned().collect()
+    let edition = product.enterprise.iter().map(|edition| &edition.package);
+    product.packages.iter().chain([&product.name]).chain(edition).cloned().collect()
 }
 
 fn archives(product: &Product) -> Vec<String> {

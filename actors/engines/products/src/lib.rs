@@ -14,5 +14,5 @@ mod spelling;
 mod windows;
 
 pub use catalog::{Catalog, SOURCE, catalog};
-pub use product::{Product, VersionOrder};
+pub use product::{Edition, Product, VersionOrder};
 pub use windows::WindowsRelease;

@@ -23,6 +23,10 @@ pub struct Product {
     pub languages: Vec<String>,
     /// Further names in distributions, Conda, Homebrew and similar package managers.
     pub packages: Vec<String>,
+    /// True if Conda's package with the product's name is a Python project, such as its client.
+    pub has_conda_namesake: bool,
+    /// Set if some advisories concern only a paid edition, which has a package of its own.
+    pub enterprise: Option<Edition>,
     /// The Java archives that represent the product, as `group:artifact`.
     pub maven: Vec<String>,
     /// The Composer package under which the vendor publishes advisories.
@@ -50,6 +54,14 @@ pub struct Product {
     pub classifiers: Vec<toml::Table>,
 }
 
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Edition {
+    pub package: String,
+    /// The name of the edition's own advisories.
+    pub cpe: String,
+}
+
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum VersionOrder {
@@ -67,7 +79,13 @@ impl Product {
 
     /// Returns every CPE that means this product.
     pub fn all_cpes(&self) -> impl Iterator<Item = &str> {
-        self.cpes.iter().chain(&self.aliases).map(String::as_str)
+        let edition = self.enterprise.iter().map(|edition| &edition.cpe);
+        self.cpes.iter().chain(&self.aliases).chain(edition).map(String::as_str)
+    }
+
+    #[must_use]
+    pub fn is_enterprise(&self, cpe: &str) -> bool {
+        self.enterprise.as_ref().is_some_and(|edition| edition.cpe == cpe)
     }
 
     #[must_use]

@@ -10,6 +10,8 @@ mod layout;
 mod native_image;
 mod packers;
 
+pub use self::packers::PYINSTALLER;
+
 use self::bundle::Bundle;
 use self::layout::{Layout, Region};
 use self::native_image::NativeImage;

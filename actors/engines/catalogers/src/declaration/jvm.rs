@@ -6,6 +6,7 @@
 
 use super::requirement::Requirement;
 use super::{Declaration, Usage, is_exact, table};
+use crate::java::gradle::is_development_configuration;
 use crate::java::listed;
 use regex::Regex;
 use std::collections::HashMap;
@@ -113,19 +114,13 @@ fn is_inside(blocks: &[Range<usize>], at: usize) -> bool {
         .is_some_and(|block| block.contains(&at))
 }
 
-fn is_for_development(configuration: &str) -> bool {
-    configuration == "classpath"
-        || configuration.starts_with("test")
-        || configuration.contains("Test")
-}
-
 /// Returns true if the script adds dependencies whose use only the build knows.
 fn has_other_dependencies(code: &str) -> bool {
     let lists = blocks(code, "dependencies");
     let mut custom = GRADLE_CUSTOM.captures_iter(code).filter_map(|found| found.get(1));
     let is_dependency = |name: regex::Match<'_>| {
         is_inside(&lists, name.start())
-            && !is_for_development(name.as_str())
+            && !is_development_configuration(name.as_str())
             && !NOT_CONFIGURATIONS.contains(&name.as_str())
     };
 
@@ -171,7 +166,7 @@ pub(super) fn gradle(text: &str) -> Declaration {
 
     for found in GRADLE_DEPENDENCY.captures_iter(&code) {
         let (_, [configuration, argument]) = found.extract();
-        let is_development = is_for_development(configuration);
+        let is_development = is_development_configuration(configuration);
         let project = GRADLE_PROJECT.captures(argument).filter(|_| !is_development);
         declaration.shipped_directories.extend(project.map(|found| crate::text::cut(&found[1])));
 

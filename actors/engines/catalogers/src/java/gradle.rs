@@ -19,13 +19,48 @@ pub(crate) const CATALOGER: Cataloger = Cataloger {
     about: "Java libraries locked by Gradle: *gradle.lockfile, gradle/dependency-locks/*.lockfile, \
             gradle/verification-metadata.xml",
     reads: Reads::Declared,
-    version: 4,
+    version: 5,
     endings: &[".lockfile", "verification-metadata.xml"],
     wants,
     catalog,
 };
 
 const VERIFICATION: &str = "gradle/verification-metadata.xml";
+
+/// The first words of the configurations that Gradle and common plugins resolve for their own use.
+const TOOL_PREFIXES: [&str; 28] = [
+    "_internal-unified-test-platform",
+    "androidJacocoAnt",
+    "androidLintTool",
+    "annotationProcessor",
+    "checkstyle",
+    "classpath",
+    "codenarc",
+    "composeMappingProducerClasspath",
+    "detekt",
+    "dokka",
+    "errorprone",
+    "jacoco",
+    "kapt",
+    "kotlinAbiValidation",
+    "kotlinBuildTools",
+    "kotlinCompiler",
+    "kotlinKlibCommonizer",
+    "kotlinNativeCompiler",
+    "ksp",
+    "ktfmt",
+    "ktlint",
+    "pmd",
+    "protobufToolsLocator",
+    "scalaCompilerPlugins",
+    "spotbugs",
+    "spotless",
+    "unified-test-platform",
+    "zinc",
+];
+
+/// Words that follow the name of a source set or variant in a tool's configuration.
+const TOOL_WORDS: [&str; 2] = ["AnnotationProcessor", "LintChecks"];
 
 fn wants(path: &str, _mode: u32, _size: u64) -> Want {
     let wanted = path.ends_with(".lockfile")
@@ -56,7 +91,7 @@ fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
         };
         match package {
             Some(package) => {
-                let development = configurations.split(',').all(is_test_configuration);
+                let development = configurations.split(',').all(is_development_configuration);
                 indexes.extend(
                     lock.add(Package { development, ..package }).map(|it| (coordinates, it)),
                 );
@@ -71,7 +106,7 @@ fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
     {
         match (indexes.get(from), indexes.get(to)) {
             (Some(from), Some(to)) => lock.need(*from, *to),
-            (None, Some(to)) => lock.root("", *to, "", is_test_configuration(from)),
+            (None, Some(to)) => lock.root("", *to, "", is_development_configuration(from)),
             (_, None) => {}
         }
     }
@@ -96,14 +131,21 @@ fn verified(path: &str, content: &str) -> CatalogResult {
     lock.finish()
 }
 
-/// Returns true for test configurations such as `testRuntimeClasspath` and
-/// `debugUnitTestCompileClasspath`. Their dependencies are neither shipped nor needed for the
-/// build.
-fn is_test_configuration(configuration: &str) -> bool {
+/// Returns true for the configurations of tests, such as `debugUnitTestCompileClasspath`, and of the build's
+/// own tools. Any other configuration may be packed into an archive.
+pub(crate) fn is_development_configuration(configuration: &str) -> bool {
     let name = configuration.trim();
-    let is_word = |end: usize| !name[end..].starts_with(|c: char| c.is_ascii_lowercase());
-    let word = |(at, text): (usize, &str)| is_word(at + text.len());
-    name.starts_with("test") && is_word(4) || name.match_indices("Test").any(word)
+    let is_word_end = |end: usize| !name[end..].starts_with(|c: char| c.is_ascii_lowercase());
+    let starts_with = |word: &str| name.starts_with(word) && is_word_end(word.len());
+    let has_word =
+        |word: &str| name.match_indices(word).any(|(at, _)| is_word_end(at + word.len()));
+
+    // A source set may have the name of a tool, and its classpath may ship.
+    let is_classpath = name.ends_with("RuntimeClasspath");
+    let is_tool =
+        TOOL_PREFIXES.into_iter().any(starts_with) || TOOL_WORDS.into_iter().any(has_word);
+
+    starts_with("test") || has_word("Test") || is_tool && !is_classpath
 }
 
 #[cfg(test)]
@@ -132,6 +174,22 @@ mod tests {
         assert_eq!(purls(&found), ["pkg:maven/a.b/c@1"]);
         assert_eq!(wants("a/yarn.lockfile", 0, 1), Want::No);
         assert_ne!(wants("buildscript-gradle.lockfile", 0, 1), Want::No);
+    }
+
+    #[test]
+    fn only_tests_and_known_tools_do_not_ship() {
+        for (configurations, is_development) in [
+            ("checkstyle,jacocoAnt,testRuntimeClasspath", true),
+            ("debugAnnotationProcessorClasspath,kaptClasspath_kaptDebugKotlin", true),
+            ("checkstyle,runtimeClasspath", false),
+            ("shadow", false),
+            ("kspace", false),
+            ("pmdRulesRuntimeClasspath", false),
+        ] {
+            let found = read("gradle.lockfile", &format!("a.b:c:1={configurations}\n"));
+
+            assert_eq!(found.packages[0].development, is_development, "{configurations}");
+        }
     }
 
     #[test]

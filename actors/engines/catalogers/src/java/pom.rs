@@ -45,7 +45,7 @@ pub const CATALOGER: Cataloger = Cataloger {
     name: "maven-pom",
     about: "Java libraries that a Maven project depends on: pom.xml",
     reads: Reads::Declared,
-    version: 7,
+    version: 8,
     endings: &["pom.xml"],
     wants,
     catalog,

@@ -4,7 +4,7 @@
 //! (`dev-main`), and is reported unchanged.
 
 use crate::listing::{ListedPackage, Listing, json, limits::NEEDS_MAX};
-use crate::text;
+use crate::{text, wordpress};
 use kedge_artifact::hash::Hash;
 use kedge_artifact::package::{Package, PackageKind};
 use serde::Deserialize;
@@ -17,6 +17,8 @@ struct Entry<'a> {
     name: json::Text<'a>,
     #[serde(borrow)]
     version: Option<&'a RawValue>,
+    #[serde(borrow, rename = "type")]
+    kind: Option<&'a RawValue>,
     #[serde(borrow)]
     license: Option<&'a RawValue>,
     #[serde(borrow)]
@@ -59,7 +61,14 @@ pub(super) fn add<'a>(lock: &mut Listing, rows: impl Iterator<Item = (&'a RawVal
         };
         let name = package.name.clone();
         package.development = development;
+
+        let kind = json::string(entry.kind).unwrap_or_default();
+        let product = wordpress::of_composer(&package, &kind);
         let Some(index) = lock.add(package) else { continue };
+        if let Some(product) = product.and_then(|product| lock.add(product)) {
+            lock.need(index, product);
+        }
+
         by_name.insert(name, index);
         for other in json::names(entry.replace).into_iter().chain(json::names(entry.provide)) {
             if is_name(&other) && others.len() < NEEDS_MAX {

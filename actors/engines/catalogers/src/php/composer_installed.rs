@@ -11,7 +11,7 @@ pub(crate) const CATALOGER: Cataloger = Cataloger {
     name: "composer-installed",
     about: "PHP packages installed by Composer: composer/installed.json",
     reads: Reads::Installed,
-    version: 3,
+    version: 4,
     endings: &["installed.json"],
     wants,
     catalog,

@@ -11,7 +11,7 @@ pub(crate) const CATALOGER: Cataloger = Cataloger {
     name: "composer-lock",
     about: "PHP packages locked by Composer: composer.lock",
     reads: Reads::Declared,
-    version: 4,
+    version: 5,
     endings: &["composer.lock"],
     wants,
     catalog,
@@ -56,6 +56,21 @@ mod tests {
         let path = "app/composer.lock";
         assert_ne!(wants(path, 0o644, bytes.len() as u64), Want::No);
         catalog(CatalogerInput { path, bytes })
+    }
+
+    #[test]
+    fn wordpress_and_its_plugins_are_also_listed_by_their_own_names() {
+        let lock = br#"{"packages": [
+            {"name": "roots/wordpress-no-content", "version": "6.4.1", "type": "wordpress-core"},
+            {"name": "wpackagist-plugin/akismet", "version": "5.3", "type": "wordpress-plugin"},
+            {"name": "shop/checkout", "version": "dev-main", "type": "wordpress-plugin"}]}"#;
+
+        let found = read(lock);
+
+        let others = found.packages.iter().filter(|it| !it.purl.starts_with("pkg:composer/"));
+        let others: Vec<_> = others.map(|it| format!("{} {}", it.name, it.version)).collect();
+        assert_eq!(others, ["wordpress 6.4.1", "akismet 5.3"]);
+        assert_eq!(edges(&found).len(), 2);
     }
 
     #[test]

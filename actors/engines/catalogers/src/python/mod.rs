@@ -9,9 +9,10 @@
 //! Formats: packaging.python.org "Core metadata specifications" (all versions), PEP 503 (names),
 //! PEP 508 (`Requires-Dist`), PEP 639 (`License-Expression`).
 //!
-//! SBOM files under `*.dist-info/sboms` (PEP 770) are read by the `sbom-file` cataloger.
+//! Except for auditwheel's, SBOM files under `*.dist-info/sboms` (PEP 770) are read by the `sbom-file` cataloger.
 
 mod annotations;
+pub(super) mod auditwheel;
 pub(super) mod direct_url;
 pub(super) mod egg;
 mod groups;
@@ -34,14 +35,20 @@ use crate::text::{self, Stanza};
 use crate::{CatalogResult, Cataloger, CatalogerInput, Need, Reads, Want};
 use kedge_artifact::package::{Package, PackageKind};
 use kedge_artifact::problem::Problem;
-use kedge_sbom::licenses::normal;
+use kedge_sbom::licenses::{copyright, normal};
 
 pub(crate) const CATALOGER: Cataloger = Cataloger {
     name: "python",
     about: "installed Python distributions: METADATA, PKG-INFO",
     reads: Reads::Installed,
-    version: 4,
-    endings: &[".dist-info/metadata", "pkg-info", ".egg-info", ".dist-info/record"],
+    version: 5,
+    endings: &[
+        ".dist-info/metadata",
+        "pkg-info",
+        ".egg-info",
+        ".dist-info/record",
+        auditwheel::ENDING,
+    ],
     wants,
     catalog,
 };
@@ -61,6 +68,7 @@ fn wants(path: &str, _mode: u32, size: u64) -> Want {
         Some(b'A') => ends(".dist-info/METADATA"),
         // A file list names no package, so skipping a large one is not a gap.
         Some(b'D') => path.ends_with(record::ENDING) && size <= MANIFEST_BYTES_MAX,
+        Some(b'n') => path.ends_with(auditwheel::ENDING) && size <= MANIFEST_BYTES_MAX,
         Some(b'O' | b'o') => {
             ends(".egg-info/PKG-INFO") || ends("/EGG-INFO/PKG-INFO") || ends(".egg-info")
         }
@@ -72,6 +80,9 @@ fn wants(path: &str, _mode: u32, size: u64) -> Want {
 fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
     if file.path.ends_with(record::ENDING) {
         return record::catalog(file);
+    }
+    if file.path.ends_with(auditwheel::ENDING) {
+        return auditwheel::catalog(file);
     }
 
     metadata(file.path, file.bytes)
@@ -147,8 +158,13 @@ fn licenses(stanza: &Stanza<'_>) -> Vec<String> {
         text::push_license(&mut licenses, expression);
         return licenses;
     }
-    let name = stanza.get("license").filter(known);
-    if let Some(name) = name.filter(|name| name.len() <= LICENSE_NAME_BYTES_MAX) {
+
+    // A field that starts with a copyright line has whole texts, often those of bundled libraries too.
+    let has_classifier = stanza.all("classifier").any(|it| it.starts_with("License ::"));
+    let is_text = |name: &str| {
+        name.len() > LICENSE_NAME_BYTES_MAX || has_classifier && copyright(name).is_some()
+    };
+    if let Some(name) = stanza.get("license").filter(known).filter(|name| !is_text(name)) {
         text::push_license(&mut licenses, name);
         if normal(name).is_some() {
             return licenses;

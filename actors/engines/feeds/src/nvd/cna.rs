@@ -162,7 +162,7 @@ impl Product {
         if let Some(slug) = self.wordpress_slug() {
             names.insert((format!("{slug}:{slug}"), wordpress::TARGET.to_owned()));
         } else if let Some(cataloged) = self.cataloged(record) {
-            let own = if cataloged.cpes.contains(&spelled) {
+            let own = if cataloged.cpes.contains(&spelled) || cataloged.is_enterprise(&spelled) {
                 Some(&*spelled)
             } else {
                 cataloged.main_cpe()

@@ -1,6 +1,7 @@
 //! Parses CPE 2.3 formatted strings (NISTIR 7695, section 6.2).
 
 use crate::text::all_bytes;
+use kedge_products::catalog;
 use std::borrow::Cow;
 
 /// One field of a CPE name.
@@ -51,6 +52,7 @@ pub(super) struct Cpe<'a> {
     pub(super) product: Cow<'a, str>,
     pub(super) version: Field<'a>,
     pub(super) update: Field<'a>,
+    pub(super) edition: Field<'a>,
     pub(super) target_software: Field<'a>,
 }
 
@@ -74,14 +76,21 @@ impl<'a> Cpe<'a> {
             product: text(2)?,
             version: fields[3].clone(),
             update: fields[4].clone(),
+            edition: fields[7].clone(),
             target_software: fields[8].clone(),
         })
     }
 
     /// Returns `vendor:product`, the package name in
-    /// [`Scope::Cpe`](kedge_artifact::advisory::Scope::Cpe).
+    /// [`Scope::Cpe`](kedge_artifact::advisory::Scope::Cpe). A cataloged edition has its own name.
     pub(super) fn package(&self) -> String {
-        [&*self.vendor, &self.product].join(":")
+        let package = [&*self.vendor, &self.product].join(":");
+        if self.edition.text() != "enterprise" {
+            return package;
+        }
+
+        let edition = catalog().by_cpe(&package).and_then(|product| product.enterprise.as_ref());
+        edition.map_or(package, |edition| edition.cpe.clone())
     }
 
     /// Returns `part:vendor:product:version`, the format of `Qualifiers::platforms`.

@@ -174,3 +174,32 @@ fn the_checkout_of_a_contributed_drupal_module_is_listed_once() {
         ["composer drupal/key 1.0.0", "composer drupal/pdf "]
     );
 }
+
+#[test]
+fn a_pyinstaller_program_is_a_gap_unless_its_python_is_beside_it() {
+    // The payload follows the segments, so the header needs a table with one empty segment.
+    let mut packed = program("MEI\x0c\x0b\x0a\x0b\x0e");
+    packed[0x20] = 64;
+    packed[0x36] = 56;
+    packed[0x38] = 1;
+
+    let mut layer = tar();
+    for path in ["aws/dist/aws", "opt/shop/shop", "usr/bin/single", "srv/single"] {
+        layer.executable(path, &packed);
+    }
+    for path in [
+        "aws/dist/libpython3.11.so.1.0",
+        "opt/shop/_internal/libpython3.11.so.1.0",
+        "usr/bin/python3.11",
+    ] {
+        layer.executable(path, program("\x003.11.7\0"));
+    }
+
+    let analysis = squashed(&[&layer]);
+
+    assert_eq!(places(&analysis, PACKED_NOT_READ), ["/srv/single", "/usr/bin/single"]);
+    assert_eq!(
+        places(&analysis, "packed_executable_directory"),
+        ["/aws/dist/aws", "/opt/shop/shop"]
+    );
+}

@@ -190,3 +190,32 @@ fn lock_files_give_their_hashes() {
         assert_eq!(hashes.map(|hash| &hash.value[..64]).collect::<Vec<_>>(), [&hex], "{path}");
     }
 }
+
+#[test]
+fn a_classifier_outweighs_the_texts_in_a_license_field() {
+    let metadata = "Name: c\nVersion: 1\nLicense: Copyright (c) 2001 Acme\n  \n  More terms\n\
+                    Classifier: License :: OSI Approved :: MIT License\n";
+
+    let mut layer = tar();
+    layer.file("site-packages/c-1.dist-info/METADATA", metadata);
+
+    assert_eq!(licenses(&squashed(&[&layer]).sbom), ["c MIT"]);
+}
+
+#[test]
+fn a_nuget_package_gets_the_license_in_its_packages_folder() {
+    let packages = r#"<packages><package id="Shop.Pdf" version="9.0.0"/></packages>"#;
+    let nuspec = |license| {
+        format!(
+            r#"<package><metadata><license type="expression">{license}</license></metadata></package>"#
+        )
+    };
+
+    let sbom = project(&[
+        ("packages.config", packages),
+        ("packages/shop.pdf/9.0.0/shop.pdf.nuspec", &nuspec("AGPL-3.0-only")),
+        ("packages/shop.pdf/8.0.0/shop.pdf.nuspec", &nuspec("MIT")),
+    ]);
+
+    assert_eq!(licenses(&sbom), ["Shop.Pdf AGPL-3.0-only"]);
+}

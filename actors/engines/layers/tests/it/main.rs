@@ -19,4 +19,5 @@ mod served;
 mod stacks;
 mod stale_locks;
 mod support;
+mod wheels;
 mod wild;

@@ -16,7 +16,7 @@ use kedge_version::Scheme;
 
 use crate::limits::CPES_PER_PACKAGE_MAX;
 use crate::matchers::kinds::Naming;
-use crate::matchers::os;
+use crate::matchers::{conda, os};
 
 pub(crate) use siblings::sibling;
 pub(crate) use system::System;
@@ -37,6 +37,7 @@ pub(crate) fn names(package: &Package, naming: Naming) -> Vec<Name> {
     if names.is_empty() {
         let products = match naming {
             Naming::Stated => Vec::new(),
+            Naming::Upstream if conda::is_namesake(package) => Vec::new(),
             Naming::Upstream => upstream(os::source_name(package)),
             Naming::Library(_) => library(package),
         };
@@ -97,6 +98,21 @@ pub(crate) fn given(package: &Package, cpes: &[String]) -> Vec<Name> {
     with_aliases(
         cpes.iter().filter_map(|cpe| parse(cpe, version)).take(CPES_PER_PACKAGE_MAX).collect(),
     )
+}
+
+/// Returns true if a CPE names a paid edition, and the package has the name of the free one. A program's
+/// name does not show its edition.
+pub(crate) fn is_of_other_edition(cpe: &str, package: &Package) -> bool {
+    let product = catalog().by_cpe(cpe).filter(|product| product.is_enterprise(cpe));
+    let Some((product, edition)) = product.and_then(|it| Some((it, it.enterprise.as_ref()?)))
+    else {
+        return false;
+    };
+
+    let name = os::source_name(package);
+    !matches!(package.kind, PackageKind::Binary | PackageKind::Other)
+        && name != edition.package
+        && catalog().by_package(name).is_some_and(|named| named.name == product.name)
 }
 
 /// Returns the version scheme of a product.

@@ -83,23 +83,27 @@ pub(crate) fn combine(
         let others = statements.get(&subject(hit.vulnerability(), hit.affected()));
         !author.zip(others).is_some_and(|(author, others)| is_overruled(hit, author, others))
     });
-    keep_latest(hits);
+    keep_preferred(hits);
 }
 
-/// Keeps the hits of the latest source that reports each CVE, which then supplies the fix.
-fn keep_latest(hits: &mut Vec<Hit<'_>>) {
+/// Keeps the hits of one source for each CVE, which then supplies the fix: the latest source with a fix
+/// in the installed release line, or else the latest source.
+fn keep_preferred(hits: &mut Vec<Hit<'_>>) {
     let author = |hit: &Hit<'_>| {
         Author::of(hit.vulnerability(), hit.affected())
             .filter(|_| hit.lookup.level == Level::Product)
     };
 
-    let mut latest: HashMap<String, Option<Author>> = HashMap::new();
+    let mut preferred: HashMap<String, (bool, Author)> = HashMap::new();
     for hit in hits.iter() {
-        let known = latest.entry(hit.vulnerability().id.clone()).or_default();
-        *known = author(hit).max(*known);
+        let Some(author) = author(hit) else { continue };
+
+        let rank = (InstalledVersion::of(hit).has_fix_in_line(), author);
+        let known = preferred.entry(hit.vulnerability().id.clone()).or_insert(rank);
+        *known = rank.max(*known);
     }
 
-    hits.retain(|hit| author(hit).is_none() || author(hit) == latest[&hit.vulnerability().id]);
+    hits.retain(|hit| author(hit).is_none_or(|it| it == preferred[&hit.vulnerability().id].1));
 }
 
 /// Returns the CVE and a name that all CPEs of the row's product share.
@@ -114,9 +118,10 @@ fn is_overruled(hit: &Hit<'_>, author: Author, statements: &[Statement<'_>]) -> 
     let reports = |author| from(author).any(|statement| statement.is_hit);
 
     // A backport may be listed apart from the range that spans its line, as for Firefox ESR.
-    let vendor_ranges = ranges(Author::Vendor).filter(|_| author == Author::Nvd);
+    // A later source may also have been written before the backport was released.
+    let earlier_authors = [Author::Vendor, Author::Nvd].into_iter().filter(|it| *it < author);
     let is_backport = |range| installed.follows_in_line(range) && installed.is_split_by(range);
-    if ranges(author).chain(vendor_ranges).any(is_backport) {
+    if earlier_authors.chain([author]).flat_map(ranges).any(is_backport) {
         return true;
     }
 
@@ -212,6 +217,10 @@ impl<'a> InstalledVersion<'a> {
                 && self.end_line(range).is_some()
                 && self.end_line(range) == self.end_line(other)
         })
+    }
+
+    fn has_fix_in_line(&self) -> bool {
+        self.range.is_some_and(|range| range.fixed.is_some() && self.shares_line_with_end(range))
     }
 
     fn follows_in_line(&self, range: &Range) -> bool {

@@ -27,9 +27,20 @@ pub(crate) fn pypi_name(package: &Package) -> Option<Cow<'_, str>> {
         return None;
     }
 
-    let may_be_python = is_python_build(package) || build(package).is_none() && !is_native(package);
+    let may_be_python = is_python_build(package)
+        || is_namesake(package)
+        || build(package).is_none() && !is_native(package);
     may_be_python
         .then(|| kinds::of(PackageKind::Python).normalize(catalog().pypi_name(&package.name)))
+}
+
+/// Returns true for a Python project that has the name of a product, such as its client.
+pub(crate) fn is_namesake(package: &Package) -> bool {
+    package.kind == PackageKind::Conda
+        && catalog()
+            .by_package(&package.name)
+            .is_some_and(|product| product.has_conda_namesake && product.name == package.name)
+        && (build(package).is_none() || is_python_build(package))
 }
 
 /// Only the exact name counts, because many Python projects end with a digit.

@@ -8,7 +8,7 @@ use kedge_artifact::package::{Package, PackageKind};
 use kedge_products::catalog;
 
 use super::kinds::{self, Data, Naming};
-use super::{CPE, Context, Lookup, Plan, Role, language, lookup_as, without_version};
+use super::{CPE, Context, Lookup, Plan, Role, bundled, language, lookup_as, without_version};
 use crate::cpe;
 
 pub(super) fn plan<'a>(package: &'a Package, context: &'a Context<'a>) -> Plan<'a> {
@@ -23,6 +23,8 @@ pub(super) fn plan<'a>(package: &'a Package, context: &'a Context<'a>) -> Plan<'
     if lookups.iter().any(|lookup| lookup.version.trim().is_empty()) {
         return Plan::problem(without_version(package));
     }
+
+    bundled::add_builder(package, &mut lookups);
 
     let name = composer_name(package).map(Cow::Borrowed);
     lookups.extend(name.and_then(|name| lookup_as(PackageKind::Composer, name, &package.version)));

@@ -7,6 +7,7 @@
 pub(crate) mod kinds;
 
 mod action;
+mod bundled;
 pub(crate) mod conda;
 pub(crate) mod cpe;
 pub(crate) mod go;
@@ -28,7 +29,7 @@ use kedge_artifact::provenance::Provenance;
 use kedge_artifact::sbom::Sbom;
 use kedge_version::Scheme;
 
-use crate::cpe::System;
+use crate::cpe::{System, is_of_other_edition};
 use crate::distro::DistroData;
 use crate::headers::is_kernel_headers;
 use crate::owner::Owners;
@@ -260,7 +261,11 @@ pub(crate) fn plan<'a>(package: &'a Package, context: &'a Context<'a>) -> Plan<'
              with the same name";
         return Plan::problem(Problem::info("local_package", place(package), what));
     }
-    let plan = (kinds::of(package.kind).plan)(package, context);
+
+    let mut plan = (kinds::of(package.kind).plan)(package, context);
+    let installed = context.owners.of_package(package).map_or(package, |owner| owner.package);
+    plan.lookups.retain(|it| *it.scope != CPE || !is_of_other_edition(&it.name, installed));
+
     if is_kernel_headers(package) {
         // Every match would be suppressed, so a package that cannot be compared is not a gap.
         return if context.matches_kernel_headers { Plan::of(plan.lookups) } else { Plan::none() };

@@ -182,3 +182,21 @@ fn a_package_of_a_layered_product_is_a_gap() {
         assert_eq!(gaps(&run(release)), [""; 0], "{release}");
     }
 }
+
+#[test]
+fn red_hat_decides_for_a_library_that_a_wheel_copied_from_its_package() {
+    let ids = ["CVE-2030-1", "CVE-2030-2", "CVE-2030-3", "CVE-2030-4"];
+    let mut rows = Vec::from(ids.map(|id| row("cpe", "mit:kerberos_5", id).fixed("1.16")));
+    rows.extend([
+        row("rhel:7", "krb5", ids[0]).fixed("1.15.1-34.el7"),
+        row("rhel:7", "krb5", ids[1]).unaffected(),
+        row("rhel:7", "krb5", ids[2]).fixed("1.15.1-55.el7_9.2"),
+    ]);
+    let data = feed(rows);
+
+    let upstream = program("krb5", "1.15.1", &["a:mit:kerberos_5:1.15.1"]);
+    let copied = source(upstream.clone(), "krb5", Some("1.15.1-55.el7_9"));
+
+    assert_eq!(found(&matches(None, vec![copied], &data)), ["CVE-2030-3 krb5", "CVE-2030-4 krb5"]);
+    assert_eq!(found(&matches(None, vec![upstream], &data)).len(), ids.len());
+}

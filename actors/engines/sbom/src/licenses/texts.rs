@@ -300,6 +300,12 @@ pub(super) fn find(text: &str) -> TextMatch {
         let plain = licenses.iter_mut().filter(|id| id.starts_with("GPL-2.0") && !id.contains(' '));
         plain.for_each(|id| id.push_str(" WITH Classpath-exception-2.0"));
     }
+    // The GPL of a package's own code comes first, and the exception of a bundled library does not extend to it.
+    if text.contains("GCC RUNTIME LIBRARY EXCEPTION") {
+        let bundled = licenses.iter_mut().skip(1);
+        let plain = bundled.filter(|id| id.starts_with("GPL-3.0") && !id.contains(' '));
+        plain.for_each(|id| id.push_str(" WITH GCC-exception-3.1"));
+    }
     if rest.iter().any(is_llvm_exception) {
         let plain = licenses.iter_mut().filter(|id| *id == "Apache-2.0");
         plain.for_each(|id| id.push_str(" WITH LLVM-exception"));
@@ -413,6 +419,16 @@ mod tests {
     fn a_restriction_beside_a_permissive_text_is_found() {
         let file = format!("\"Commons Clause\" License Condition v1.0\n\n{}", text("Apache-2.0"));
         assert_eq!(licenses_in(&file), ["LicenseRef-Commons-Clause", "Apache-2.0"]);
+    }
+
+    #[test]
+    fn the_gcc_exception_applies_only_to_bundled_code() {
+        let exception = spdx::exception_id("GCC-exception-3.1").unwrap().text();
+        let bundled = format!("{}\n{exception}\n{}", text("MIT"), text("GPL-3.0-only"));
+        let own = format!("{}\n{exception}", text("GPL-3.0-only"));
+
+        assert_eq!(licenses_in(&bundled), ["MIT", "GPL-3.0-only WITH GCC-exception-3.1"]);
+        assert_eq!(licenses_in(&own), ["GPL-3.0-only"]);
     }
 
     #[test]

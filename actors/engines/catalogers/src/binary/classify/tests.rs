@@ -52,7 +52,7 @@ fn built_in_classifiers_are_valid_and_versioned() {
     assert_eq!(built_in().names().count(), set.names().count());
 }
 
-const DATA_DIGEST: &str = "96ed8b5ea13b";
+const DATA_DIGEST: &str = "ffb7daf655dc";
 
 #[test]
 fn every_example_has_its_version() {

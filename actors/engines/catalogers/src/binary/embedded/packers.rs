@@ -9,7 +9,7 @@ use memchr::memmem;
 const BUN: &str = "`bun build --compile`";
 const DENO: &str = "`deno compile`";
 const NUITKA: &str = "Nuitka";
-const PYINSTALLER: &str = "PyInstaller";
+pub const PYINSTALLER: &str = "PyInstaller";
 
 const SECTIONS: [(&[u8], &str); 5] = [
     (b".bun", BUN),

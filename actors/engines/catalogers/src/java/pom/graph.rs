@@ -21,7 +21,7 @@ pub(super) struct Node {
     pub(super) is_resolved: bool,
     /// The project declares or manages its scope, so it is not derived from the nodes that need it.
     has_fixed_scope: bool,
-    /// The project's management entry for an indirect dependency.
+    /// The project's management entry for the dependency.
     managed: Option<Rc<Dependency>>,
     pub(super) library: Option<Rc<Library>>,
 }
@@ -142,10 +142,10 @@ impl Graph {
     ) -> Node {
         resolver.spend(1, 1);
         // `dependencyManagement` only fills in the missing fields of a direct dependency, but it
-        // overrides the fields of an indirect dependency.
-        let managed = parent.and_then(|_| resolver.managed(&self.management, &dependency.key()));
+        // overrides the fields of an indirect dependency. Its exclusions are added to those of both.
+        let managed = resolver.managed(&self.management, &dependency.key());
         let overriding = |field: fn(&Dependency) -> &String| {
-            managed.as_deref().map(field).filter(|text| !text.is_empty())
+            managed.as_deref().map(field).filter(|text| parent.is_some() && !text.is_empty())
         };
         let version = overriding(|it| &it.version).unwrap_or(&dependency.version);
         let version = resolver.version(&dependency.id(version));
@@ -157,7 +157,9 @@ impl Graph {
         let is_file = scope == "system";
         let library = version.as_ref().filter(|_| !is_file);
         let library = library.and_then(|version| resolver.library(&dependency.id(version)));
-        let is_leaf = is_file || dependency.exclusions.iter().any(|it| it.0 == "*" && it.1 == "*");
+        let managed_exclusions = managed.iter().flat_map(|managed| &managed.exclusions);
+        let mut exclusions = dependency.exclusions.iter().chain(managed_exclusions);
+        let is_leaf = is_file || exclusions.any(|it| it.0 == "*" && it.1 == "*");
         Node {
             is_resolved: version.is_some()
                 && (is_leaf || library.as_ref().is_some_and(|library| library.is_complete)),

@@ -227,6 +227,9 @@ fn the_nearest_declaration_wins_and_scopes_are_derived() {
     assert_eq!(summary(&direct), "b:1 d:2* e:1*");
     assert_eq!(summary(&resolve(&needs(&["a:1 -d -c"]), &repository)), "a:1 b:1");
     assert_eq!(summary(&resolve(&needs(&["a:1 -*"]), &repository)), "a:1");
+
+    let both = manages(&["a:1 -b"]) + &needs(&["a -c"]);
+    assert_eq!(summary(&resolve(&both, &repository)), "a:1");
 }
 
 #[test]

@@ -78,3 +78,18 @@ fn a_guessed_name_that_no_feed_has_is_a_remark() {
         assert_eq!(gaps(&matches), [""; 0]);
     }
 }
+
+#[test]
+fn a_client_is_not_the_server_of_the_same_name() {
+    let server = json!({"configurations": analysis("elastic:elasticsearch", &[("", "2.0")])});
+    let client = osv_record("PYSEC-5", "PyPI", "elasticsearch", "2.0");
+    let data = dataset(&[("osv", "PyPI/all.zip", osv_archive(&[client])), nvd_record(server)]);
+
+    for (build, expected) in [("", "PYSEC-5"), ("pyhd8ed1ab_0", "PYSEC-5"), ("h1_0", super::CVE)] {
+        let matches = scan(&data, "", conda("elasticsearch", build));
+
+        let ids: String = matches.findings.iter().map(|finding| &*finding.vulnerability).collect();
+        assert_eq!(ids, expected, "{build}");
+        assert_eq!(matches.coverage.len(), 1);
+    }
+}

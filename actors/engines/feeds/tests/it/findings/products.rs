@@ -108,15 +108,47 @@ fn only_an_override_can_add_the_start_of_a_range() {
 }
 
 #[test]
-fn a_fix_overrules_an_override_only_if_the_vendor_and_nvd_agree() {
+fn the_vendor_decides_for_its_release_line_and_names_its_fix() {
     let lines = [("1.3.0", "1.28.2"), ("1.29.0", "1.29.5")];
-    let outdated = nvd_override(ADDITION, &analysis("f5:nginx", &[("1.3.0", "1.29.5")]));
-    let agreed =
-        [nginx_record(&lines, &analysis("f5:nginx_open_source", &lines)), outdated.clone()];
-    let vendor_alone = [nginx_record(&lines, &Value::Null), outdated];
+    let outdated = analysis("f5:nginx", &[("1.3.0", "1.29.5")]);
 
-    assert_eq!(reported(&agreed, "f5:nginx", "1.28.1 1.28.2 1.29.4"), "1.28.1 1.29.4");
-    assert_eq!(reported(&vendor_alone, "f5:nginx", "1.28.2"), "1.28.2");
+    for configurations in [Value::Null, analysis("f5:nginx_open_source", &lines), outdated.clone()]
+    {
+        let documents = [nginx_record(&lines, &configurations), nvd_override(ADDITION, &outdated)];
+        let older =
+            findings(&dataset(&documents), "", package(PackageKind::Brew, "nginx", "1.28.1"));
+
+        assert_eq!(reported(&documents, "f5:nginx", "1.28.1 1.28.2 1.29.4"), "1.28.1 1.29.4");
+        assert_eq!(older, [format!("{CVE} unknown 1.28.2")], "{configurations}");
+    }
+}
+
+#[test]
+fn an_override_can_name_a_later_fix_in_the_same_line() {
+    let later = nvd_override(ADDITION, &analysis("f5:nginx", &[("1.28.0", "1.28.3")]));
+    let documents = [nginx_record(&[("1.28.0", "1.28.2")], &Value::Null), later];
+
+    assert_eq!(reported(&documents, "f5:nginx", "1.28.2 1.28.3"), "1.28.2");
+}
+
+#[test]
+fn an_advisory_for_a_paid_edition_spares_only_the_free_package() {
+    let ranges = [("10.1.0", "10.1.5")];
+    let mut analyzed = analysis("grafana:grafana", &ranges);
+    analyzed[0]["nodes"][0]["cpeMatch"][0]["criteria"] =
+        json!("cpe:2.3:a:grafana:grafana:*:*:*:*:enterprise:*:*:*");
+
+    for record in [
+        json!({"configurations": analyzed}),
+        json!({"affected": vendor("Grafana", "Grafana Enterprise", &ranges)}),
+    ] {
+        let documents = [nvd_record(record)];
+        let data = dataset(&documents);
+        let count = |name| findings(&data, "", package(PackageKind::Brew, name, "10.1.1")).len();
+
+        assert_eq!([count("grafana"), count("grafana-enterprise")], [0, 1]);
+        assert_eq!(reported(&documents, "grafana:grafana", "10.1.1"), "10.1.1");
+    }
 }
 
 #[test]
