@@ -4,6 +4,8 @@
 //! osv.dev has the same reviewed records and requires no token. This feed delivers them a few
 //! minutes earlier.
 
+pub(crate) mod ruby;
+
 use crate::bounds::{Bounds, Versions};
 use crate::json::{self, null_default};
 use crate::parse::{Output, ParseError, ReadSeek};

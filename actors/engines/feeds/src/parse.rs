@@ -227,6 +227,7 @@ fn read(
         Format::Arch => arch::parse(source.name, input, &mut out)?,
         Format::Echo => echo::parse(source.name, input, &mut out)?,
         Format::GitHub => ghsa::parse(source.name, input, &mut out)?,
+        Format::Ruby => ghsa::ruby::parse(source.name, input, &mut out)?,
         Format::Wordfence => wordfence::parse(source.name, input, &mut out)?,
         Format::Nvd => nvd::parse(source.name, document.starts_with(NVD_FILES), input, &mut out)?,
         Format::NvdOverrides => nvd::parse_overrides(source.name, input, &mut out)?,

@@ -229,6 +229,8 @@ pub enum Format {
     Epss,
     /// Pages of GitHub's GraphQL API.
     GitHub,
+    /// The advisories of Ruby's repository, from GitHub's REST API.
+    Ruby,
     /// Wordfence Intelligence, JSON.
     Wordfence,
     /// Pages of NVD's CVE API 2.0.
@@ -318,6 +320,7 @@ pub const SOURCES: &[Source] = &[
     others::NPMS,
     others::SIGSTORE,
     distros::DHI,
+    languages::RUBY,
 ];
 
 impl Source {

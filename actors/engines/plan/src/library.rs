@@ -67,6 +67,10 @@ pub(crate) fn describe(
     let is_only_bundled = parts.iter().all(|part| part.origin.is_only_bundled);
     if let Some(outer) = bundles.first().filter(|_| is_only_bundled && is_go_toolchain(old)) {
         step.title = format!("Upgrade {outer} for a newer Go");
+    } else if let Some(outer) =
+        bundles.first().filter(|_| is_only_bundled && old.kind == PackageKind::Binary)
+    {
+        step.title = format!("Upgrade {outer} for a newer {}", old.name);
     }
     for outer in bundles.iter().take(VIA_MAX) {
         step.estimate = true;

@@ -238,7 +238,9 @@ fn package(purl: &str) -> Option<Package<'_>> {
     let purl = RpmUrl::parse(purl)?;
     let mut module = String::new();
     let label = purl.module;
-    if !label.is_empty() {
+    // Satellite's packages have a build target such as `el8` in place of a module.
+    let is_target = label.strip_prefix("el").is_some_and(|it| it.parse::<u8>().is_ok());
+    if !label.is_empty() && !is_target {
         let mut words = label.split(':');
         let (name, stream) = (words.next()?, words.next()?);
         // Flatpaks are built as modules of this stream and are not system packages.

@@ -3,6 +3,7 @@
 use super::{
     ALPINE_RATINGS, Document, Documents, Format, GO_ADVISORIES, Paging, Source, Updates, archive,
 };
+use crate::ghsa::ruby;
 
 pub(super) const OSV_BASE: &str = "https://osv-vulnerabilities.storage.googleapis.com";
 
@@ -138,4 +139,19 @@ pub(super) const WORDFENCE: Source = Source {
     document_bytes_max: crate::limits::STREAM_DOCUMENT_BYTES,
     keeps_retired: false,
     default_enabled: false,
+};
+
+pub(super) const RUBY: Source = Source {
+    name: "ruby",
+    description: "the Ruby interpreter, from its own repository",
+    license: "NOASSERTION",
+    attribution: "The Ruby project",
+    is_redistributable: true,
+    base_url: "https://api.github.com",
+    documents: Documents::Listed(&[archive(ruby::DOCUMENT, Some(ruby::NAME), None)]),
+    format: Format::Ruby,
+    interval_minutes: 360,
+    document_bytes_max: crate::limits::SMALL_DOCUMENT_BYTES,
+    keeps_retired: false,
+    default_enabled: true,
 };

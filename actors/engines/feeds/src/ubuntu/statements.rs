@@ -140,7 +140,8 @@ fn row(product: &str, assessment: Assessment, out: &mut Output<'_>) -> Result<Op
     };
     let applies = match assessment {
         Assessment::Clean => {
-            ["", "esm", "esm-infra", "esm-apps", "esm-infra-legacy"].contains(&pocket)
+            ["", "esm", "esm-infra", "esm-apps", "esm-infra-legacy", "esm-apps-legacy"]
+                .contains(&pocket)
         }
         Assessment::Open(_) => pocket.is_empty(),
     };

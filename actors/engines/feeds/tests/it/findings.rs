@@ -13,6 +13,7 @@ mod products;
 mod ratings;
 mod red_hat;
 mod releases;
+mod ruby;
 mod sources;
 mod ubuntu;
 mod windows;

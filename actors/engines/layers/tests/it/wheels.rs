@@ -33,7 +33,10 @@ fn the_version_that_a_later_layer_copies_replaces_the_other() {
 #[test]
 fn metadata_alone_or_another_directory_replaces_nothing() {
     for later in [metadata("lib", "2"), installed("venv", "2")] {
-        assert_eq!(names(&squashed(&[&installed("lib", "1"), &later])), ["python tool 1", "python tool 2"]);
+        assert_eq!(
+            names(&squashed(&[&installed("lib", "1"), &later])),
+            ["python tool 1", "python tool 2"]
+        );
     }
 }
 

@@ -1,8 +1,9 @@
 //! Packages that are looked up in NVD by vendor and product.
 
 use std::borrow::Cow;
+use std::sync::LazyLock;
 
-use kedge_artifact::advisory::Level;
+use kedge_artifact::advisory::{Level, Scope};
 use kedge_artifact::finding::MatchRule;
 use kedge_artifact::package::{Package, PackageKind};
 use kedge_products::catalog;
@@ -10,6 +11,9 @@ use kedge_products::catalog;
 use super::kinds::{self, Data, Naming};
 use super::{CPE, Context, Lookup, Plan, Role, bundled, language, lookup_as, without_version};
 use crate::cpe;
+
+/// The scope of the advisories that the Ruby project publishes for its interpreter.
+pub(crate) static RUBY: LazyLock<Scope> = LazyLock::new(|| Scope::of_label("ruby"));
 
 pub(super) fn plan<'a>(package: &'a Package, context: &'a Context<'a>) -> Plan<'a> {
     let naming = match kinds::of(package.kind).data {
@@ -25,10 +29,21 @@ pub(super) fn plan<'a>(package: &'a Package, context: &'a Context<'a>) -> Plan<'
     }
 
     bundled::add_builder(package, &mut lookups);
+    lookups.extend(lookups.iter().find_map(ruby_lookup));
 
     let name = composer_name(package).map(Cow::Borrowed);
     lookups.extend(name.and_then(|name| lookup_as(PackageKind::Composer, name, &package.version)));
     Plan::of(lookups)
+}
+
+fn ruby_lookup<'a>(by_cpe: &Lookup<'a>) -> Option<Lookup<'a>> {
+    (by_cpe.name == "ruby-lang:ruby").then(|| Lookup {
+        scope: &RUBY,
+        name: Cow::Borrowed("ruby"),
+        level: Level::Module,
+        rule: MatchRule::Ecosystem,
+        ..by_cpe.clone()
+    })
 }
 
 /// Returns the Composer package of a PHP application that was installed without Composer.

@@ -190,7 +190,7 @@ static ECOSYSTEMS: LazyLock<Vec<Option<Scope>>> = LazyLock::new(|| {
 
 /// Returns every ecosystem in which packages may be looked up.
 pub(crate) fn ecosystems() -> impl Iterator<Item = &'static Scope> {
-    ECOSYSTEMS.iter().flatten()
+    ECOSYSTEMS.iter().flatten().chain([&*cpe::RUBY])
 }
 
 impl Kind {

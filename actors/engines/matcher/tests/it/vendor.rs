@@ -1,5 +1,6 @@
 //! OS packages from a vendor's own repository.
 
+use kedge_artifact::advisory::Level;
 use kedge_artifact::distro::Distro;
 use kedge_artifact::finding::Matches;
 use kedge_artifact::package::PackageKind::{Bitnami, Conda, Deb, Npm, Rpm};
@@ -188,9 +189,9 @@ fn red_hat_decides_for_a_library_that_a_wheel_copied_from_its_package() {
     let ids = ["CVE-2030-1", "CVE-2030-2", "CVE-2030-3", "CVE-2030-4"];
     let mut rows = Vec::from(ids.map(|id| row("cpe", "mit:kerberos_5", id).fixed("1.16")));
     rows.extend([
-        row("rhel:7", "krb5", ids[0]).fixed("1.15.1-34.el7"),
-        row("rhel:7", "krb5", ids[1]).unaffected(),
-        row("rhel:7", "krb5", ids[2]).fixed("1.15.1-55.el7_9.2"),
+        row("rhel:7", "krb5", ids[0]).level(Level::Source).fixed("1.15.1-34.el7"),
+        row("rhel:7", "krb5", ids[1]).level(Level::Source).unaffected(),
+        row("rhel:7", "krb5", ids[2]).level(Level::Source).fixed("1.15.1-55.el7_9.2"),
     ]);
     let data = feed(rows);
 

@@ -141,6 +141,17 @@ fn an_unfixed_binary_package_without_an_architecture_is_not_a_source_package() {
 }
 
 #[test]
+fn a_build_target_is_not_a_module() {
+    let vex = fixed("AppStream-9.4.0.Z.MAIN", "widget@2.0-1.el9?arch=src&rpmmod=el9");
+    let feed = Statement { purl: "widget@2.0-1.el9?arch=src&epoch=0", ..FEED_FIX };
+
+    for (form, data) in forms(&[vex], &[feed]) {
+        let expected = ["CVE-2030-0001 high 0:2.0-1.el9"];
+        assert_eq!(library(&data, "rhel:9.6", "1.0-1.el9"), expected, "{form}");
+    }
+}
+
+#[test]
 fn a_module_fix_applies_only_to_its_stream() {
     let vex = fixed(
         "AppStream-9.4.0.Z.MAIN",
