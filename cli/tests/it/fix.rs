@@ -5,6 +5,7 @@ use crate::run::{Home, Run};
 use crate::stub::Stub;
 use serde_json::json;
 use std::fs;
+use std::os::unix::fs::PermissionsExt;
 
 const POM: &str = "<project>\r\n\t<groupId>acme</groupId><artifactId>shop</artifactId><version>1</version>\r\n\
     \t<properties><json.version>1.0</json.version></properties> <!-- why -->\r\n\
@@ -107,6 +108,25 @@ fn a_missing_package_manager_is_named_and_nothing_changes() {
     let run = home.run(&["fix", "web", "--apply"]);
     assert!(run.code == 1 && run.stdout.contains("npm is not installed"), "{run:?}");
     assert_eq!(fs::read_to_string(home.path("web/package.json")).unwrap(), manifest.to_string());
+}
+
+#[test]
+fn a_shrinkwrap_file_that_npm_ignores_must_be_renamed() {
+    let mut home = home(&[("npm", "parse", "1.1.0")]);
+    let manifest = json!({"dependencies": {"parse": "^1.0.0"}});
+    let lock = json!({"lockfileVersion": 3, "packages": {"": manifest, "node_modules/parse": {"version": "1.0.0"}}});
+    put(&home.path("web"), "package.json", manifest.to_string());
+    put(&home.path("web"), "npm-shrinkwrap.json", lock.to_string());
+
+    let tools = home.path("tools");
+    put(&tools, "npm", "#!/bin/sh\necho 12.0.0\n");
+    fs::set_permissions(tools.join("npm"), fs::Permissions::from_mode(0o755)).unwrap();
+    home.set("PATH", tools.to_str().unwrap());
+
+    let run = home.run(&["fix", "web"]);
+
+    let words: Vec<&str> = run.stdout.split_whitespace().collect();
+    assert!(words.join(" ").contains("rename it to package-lock.json"), "{run:?}");
 }
 
 #[test]

@@ -58,6 +58,7 @@ pub(crate) fn account(
         } else if problem.code == PACKED_NOT_READ
             && problem.message.contains(PYINSTALLER)
             && installations.has_own_python(&file.path)
+            && !entry_point.is_some_and(|it| content(it) == content(file) && is_application(it))
         {
             let what = "only the Python, libraries and package metadata beside this PyInstaller \
                  program were checked";
@@ -95,6 +96,11 @@ pub(crate) fn account(
         );
         problems.push(Problem::info(EXECUTABLES_CUT, "", what));
     }
+}
+
+/// Returns true for an entry point whose build can supply an SBOM. Amazon's image starts only its CLI.
+fn is_application(entry_point: &VisibleEntry<'_>) -> bool {
+    !entry_point.path.ends_with("/dist/aws")
 }
 
 fn is_executable(stack: &Stack<'_>, file: &VisibleEntry<'_>) -> bool {

@@ -233,15 +233,31 @@ async fn update_crates(
 /// pnpm 11 no longer reads its settings from `package.json`.
 async fn pnpm_reads_yaml(upgrade: &Upgrade, files: &Files) -> Result<bool, ToolError> {
     let settings = files.read(&upgrade.path("pnpm-workspace.yaml")).unwrap_or_default();
-    let version =
-        Tool::new("pnpm", &["--version"]).run(&files.root().join(&upgrade.directory)).await?;
+    let major = major_version("pnpm", upgrade, files).await?;
 
-    let major = version.lines().last().and_then(|line| line.split('.').next()?.parse::<u32>().ok());
     Ok(settings.lines().any(|line| line.starts_with("overrides:")) || major >= Some(11))
+}
+
+async fn major_version(
+    program: &'static str,
+    upgrade: &Upgrade,
+    files: &Files,
+) -> Result<Option<u32>, ToolError> {
+    let directory = files.root().join(&upgrade.directory);
+    let version = Tool::new(program, &["--version"]).run(&directory).await?;
+
+    Ok(version.lines().last().and_then(|line| line.split('.').next()?.parse().ok()))
 }
 
 /// Runs a tool in the project. Manifests keep their text, because some tools sort or reformat them.
 async fn run(tool: Tool, upgrade: &Upgrade, files: &mut Files) -> Result<(), ToolError> {
+    if upgrade.project.ends_with("npm-shrinkwrap.json")
+        && major_version("npm", upgrade, files).await? >= Some(12)
+    {
+        let message = "npm 12 and later ignore npm-shrinkwrap.json; rename it to package-lock.json";
+        return Err(ToolError::Failed(message.to_owned()));
+    }
+
     let settings = upgrade.path("pnpm-workspace.yaml");
     let manifests =
         upgrade.manifests.iter().chain([&settings]).filter(|path| **path != upgrade.project);

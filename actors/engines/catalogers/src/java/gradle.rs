@@ -28,7 +28,7 @@ pub(crate) const CATALOGER: Cataloger = Cataloger {
 const VERIFICATION: &str = "gradle/verification-metadata.xml";
 
 /// The first words of the configurations that Gradle and common plugins resolve for their own use.
-const TOOL_PREFIXES: [&str; 28] = [
+const TOOL_PREFIXES: [&str; 31] = [
     "_internal-unified-test-platform",
     "androidJacocoAnt",
     "androidLintTool",
@@ -36,6 +36,7 @@ const TOOL_PREFIXES: [&str; 28] = [
     "checkstyle",
     "classpath",
     "codenarc",
+    "compilePluginsBlocks",
     "composeMappingProducerClasspath",
     "detekt",
     "dokka",
@@ -43,8 +44,10 @@ const TOOL_PREFIXES: [&str; 28] = [
     "jacoco",
     "kapt",
     "kotlinAbiValidation",
+    "kotlinBouncyCastle",
     "kotlinBuildTools",
     "kotlinCompiler",
+    "kotlinInternal",
     "kotlinKlibCommonizer",
     "kotlinNativeCompiler",
     "ksp",

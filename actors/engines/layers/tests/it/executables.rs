@@ -202,4 +202,13 @@ fn a_pyinstaller_program_is_a_gap_unless_its_python_is_beside_it() {
         places(&analysis, "packed_executable_directory"),
         ["/aws/dist/aws", "/opt/shop/shop"]
     );
+
+    for (program, is_gap) in [("/opt/shop/shop", true), ("/aws/dist/aws", false)] {
+        let config = ImageConfig { entrypoint: vec![program.into()], ..ImageConfig::default() };
+        let options =
+            SquashOptions { entry_point: EntryPoint::of(&config), ..SquashOptions::default() };
+        let started = squash(&image(), &[layer.facts()], &options).unwrap();
+
+        assert_eq!(places(&started, PACKED_NOT_READ).contains(&program), is_gap, "{program}");
+    }
 }
