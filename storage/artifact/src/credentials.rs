@@ -36,6 +36,16 @@ pub fn without_credentials(text: &str) -> Cow<'_, str> {
     if text.starts_with("pkg:") { in_package_url(text) } else { in_text(text, Address::Any) }
 }
 
+/// Omits what precedes `@` in each word. A Go module path has no scheme, so it is not recognized as a URL.
+#[must_use]
+pub fn without_logins(text: &str) -> String {
+    let words = text.split(' ').map(|word| match word.rsplit_once('@') {
+        Some((_, rest)) => format!("…@{rest}"),
+        None => word.to_owned(),
+    });
+    words.collect::<Vec<_>>().join(" ")
+}
+
 /// Returns true if [`without_credentials`] would change a string in these bytes, which may be JSON.
 #[must_use]
 pub fn has_credentials(bytes: &[u8]) -> bool {
@@ -198,7 +208,17 @@ impl Sbom {
             }
         }
 
-        self.problems.iter_mut().for_each(|problem| clean(&mut problem.message));
+        for problem in &mut self.problems {
+            clean(&mut problem.message);
+
+            // A stored gap may quote a module path with its login.
+            let quotes_module =
+                ["go_mod_line_malformed", "version_not_exact"].contains(&&*problem.code);
+            if quotes_module && problem.place.ends_with("/go.mod") {
+                problem.message = without_logins(&problem.message);
+            }
+        }
+
         self.authorship.producer.iter_mut().for_each(clean);
         for project in &mut self.projects {
             let needs = project.nodes.iter_mut().flat_map(|node| &mut node.needs);

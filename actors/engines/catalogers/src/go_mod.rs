@@ -7,6 +7,7 @@
 use super::listing::{self, ListedPackage, Listing, json, limits::TEXT_BYTES_MAX};
 use super::places::{file_name, joined};
 use super::{CatalogResult, Cataloger, CatalogerInput, Reads, Want};
+use kedge_artifact::credentials::without_logins;
 use kedge_artifact::go::GoCode;
 use kedge_artifact::package::{Package, PackageDetails, PackageKind};
 use std::collections::{BTreeSet, HashMap, HashSet};
@@ -141,15 +142,6 @@ fn workspace(path: &str, all: &HashMap<&str, Directives<'_>>) -> CatalogResult {
         lock.put(package);
     }
     lock.finish()
-}
-
-/// Omits what precedes `@` in each word. A module path has no scheme, so it is not recognized as a URL.
-fn without_logins(text: &str) -> String {
-    let words = text.split(' ').map(|word| match word.rsplit_once('@') {
-        Some((_, rest)) => format!("…@{rest}"),
-        None => word.to_owned(),
-    });
-    words.collect::<Vec<_>>().join(" ")
 }
 
 /// Starts the list of a file, with a gap for a line that was not understood.

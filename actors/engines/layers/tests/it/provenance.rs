@@ -1,6 +1,7 @@
 //! Packages that do not come from a registry.
 
 use crate::support::{image, tar};
+use kedge_artifact::problem::Problem;
 use kedge_artifact::provenance::Provenance;
 use kedge_artifact::sbom::TargetKind;
 use kedge_catalogers::Selection;
@@ -114,4 +115,18 @@ fn python_installs_from_source_trees() {
     assert_eq!(read(TargetKind::Directory, &project), "a local, f source");
     let from_index = [files[0], ("uv.lock", lock)];
     assert_eq!(read(TargetKind::Directory, &from_index), "a, a local, f source");
+}
+
+#[test]
+fn a_stored_gap_hides_the_login_of_a_go_module() {
+    let mut sbom = crate::coverage::project(&[]);
+    sbom.problems = vec![
+        Problem::degraded("version_not_exact", "/app/go.mod", "for me:canary@c.org/b"),
+        Problem::degraded("version_not_exact", "/app/package.json", "for @shop/ui"),
+    ];
+
+    sbom.remove_credentials();
+
+    let messages: Vec<&str> = sbom.problems.iter().map(|it| it.message.as_str()).collect();
+    assert_eq!(messages, ["for …@c.org/b", "for @shop/ui"]);
 }
