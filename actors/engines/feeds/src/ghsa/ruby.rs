@@ -5,11 +5,9 @@
 use super::{Cwe, Identifier, List, Node, Reference, Score, Scores, advisory, interval};
 use crate::bounds::Versions;
 use crate::json::{self, null_default};
-use crate::limits;
 use crate::parse::{Output, ParseError, ReadSeek};
-use kedge_artifact::advisory::{
-    Advisory, Affected, Fix, FixState, Level, Qualifiers, Scope, Verdict,
-};
+use crate::{limits, record};
+use kedge_artifact::advisory::{Advisory, Affected, FixState, Level, Scope};
 use kedge_artifact::problem::Problem;
 use kedge_version::Scheme;
 use serde::Deserialize;
@@ -124,16 +122,11 @@ fn rows(entries: &[Entry]) -> Result<Vec<Affected>, String> {
 
     let fixes = versions.fixes();
     let state = if fixes.is_empty() { FixState::NotFixed } else { FixState::Fixed };
-    Ok(versions.rows(Affected {
-        scope: Scope::Ecosystem { name: NAME.to_owned() },
-        package: NAME.to_owned(),
-        level: Level::Module,
-        verdict: Verdict::Affected,
-        ranges: Vec::new(),
-        versions: Vec::new(),
-        qualifiers: Qualifiers::default(),
-        fix: Fix { state, versions: fixes, ..Fix::default() },
-    }))
+    let scope = Scope::Ecosystem { name: NAME.to_owned() };
+
+    let mut row = record::open(&scope, NAME, Level::Module, state);
+    row.fix.versions = fixes;
+    Ok(versions.rows(row))
 }
 
 /// Replaces `<= 3.3.12` with `< 3.3.13`, which also includes a patch level such as `3.3.12p206`.
