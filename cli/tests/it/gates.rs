@@ -505,7 +505,7 @@ async fn every_report_shows_a_secret_in_the_configuration() {
 async fn a_license_gate_needs_the_licenses_of_the_dependencies() {
     let site = Site::start().await;
     let write = |license: Option<&str>| {
-        let own = json!({"name": "shop", "version": "1.0.0", "license": "MIT", "dependencies": {"left": "^1"}});
+        let own = json!({"name": "shop", "version": "1.0.0", "license": "AGPL-3.0-only", "dependencies": {"left": "^1"}});
         let lock = json!({"lockfileVersion": 3, "packages": {"": own, "node_modules/left": {"version": "1.0.0", "license": license}}});
         put(&site.home.path("shop"), "package.json", own.to_string());
         put(&site.home.path("shop"), "package-lock.json", lock.to_string());

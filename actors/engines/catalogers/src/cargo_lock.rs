@@ -17,7 +17,7 @@ pub(super) const CATALOGER: Cataloger = Cataloger {
     name: "cargo-lock",
     about: "locked Rust crates: Cargo.lock",
     reads: Reads::Declared,
-    version: 3,
+    version: 4,
     endings: &["cargo.lock"],
     wants,
     catalog,
@@ -60,6 +60,9 @@ fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
         }
     };
     let mut lock = Listing::of(file.path);
+    let format = listing::scalar(document.get("version"));
+    lock.check_format("cargo_lock_malformed", &format, &["1", "2", "3", "4"]);
+
     let mut by_name: HashMap<&str, Vec<Row<'_>>> = HashMap::new();
     let mut crates = Vec::new();
     for table in root.into_iter().chain(rows.iter().filter_map(Value::as_table)) {

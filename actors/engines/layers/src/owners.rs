@@ -5,7 +5,8 @@ use crate::links::split;
 use crate::merged::{Key, Sighting};
 use crate::relations::PackageFile;
 use crate::stack::Stack;
-use kedge_artifact::package::{Package, PackageId, PackageKind};
+use kedge_artifact::package::{Package, PackageDetails, PackageId, PackageKind};
+use kedge_catalogers::binary::set_go_release;
 use kedge_catalogers::limits::PATH_BYTES_MAX;
 use kedge_catalogers::nix;
 use std::borrow::Cow;
@@ -71,6 +72,27 @@ pub(crate) fn owner_of(
         named(managed, PackageKind::Conda, &program.name).find(|it| it.version == program.version);
     let is_part = || managed.values().any(|it| it.kind == PackageKind::Conda && it.id == *listed);
     Some(main.filter(|_| is_part()).map_or(listed, |main| &main.id).clone())
+}
+
+/// Gives a Go program the version of the Conda package that is named after it. Conda builds from source
+/// archives, which record no version.
+pub(crate) fn inherit_release(
+    managed: &BTreeMap<Key, Package>,
+    Sighting { package: module, path, .. }: &mut Sighting,
+    owner: Option<&PackageId>,
+) {
+    if !matches!(module.details, PackageDetails::Go { main: true, .. }) {
+        return;
+    }
+
+    let is_owner = |it: &&Package| it.kind == PackageKind::Conda && Some(&it.id) == owner;
+    let Some(owner) = managed.values().find(is_owner) else { return };
+
+    let is_in_path = |word| module.name.split(['/', '.', '-', '_']).any(|part| part == word);
+    let mut words = owner.name.split(['-', '_']).filter(|word| !["go", "cli"].contains(word));
+    if words.any(is_in_path) || crate::links::split(path).1 == owner.name {
+        set_go_release(module, &owner.version);
+    }
 }
 
 fn named<'a>(

@@ -11,7 +11,7 @@ use crate::limits::PACKAGES_PER_LAYER_MAX;
 use crate::links::split;
 use crate::merged::{Key, Sighting, Sightings, add};
 use crate::numbers::NumberMap;
-use crate::owners::{owner_of, owners};
+use crate::owners::{inherit_release, owner_of, owners};
 use crate::package_notes;
 use crate::purls::os_purl;
 use crate::relations::{self, PackageFile};
@@ -91,8 +91,10 @@ impl<'a> Squash<'a> {
         package_notes::remove_installed(&mut others, &merged, &owners);
 
         let mut lists = Lists::default();
-        for sighting in others {
+        for mut sighting in others {
             let owner = owner_of(&merged, &sighting, owners.get(&sighting.path));
+            inherit_release(&merged, &mut sighting, owner.as_ref());
+
             let listed =
                 self.is_directory.then(|| lists.entry(&sighting, self.catalogers)).flatten();
             let id = join(&mut merged, &mut files, sighting, owner);

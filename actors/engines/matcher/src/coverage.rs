@@ -11,6 +11,7 @@ use kedge_artifact::sbom::Sbom;
 use kedge_artifact::time::Timestamp;
 use kedge_products::catalog;
 
+use crate::matchers::cpe::added_products;
 use crate::matchers::kinds::{self, Data};
 use crate::matchers::{CPE, Context, Plan, conda, os, place};
 use crate::rating::Ratings;
@@ -251,6 +252,10 @@ impl<'a> CoverageTracker<'a> {
             for other in kinds::ecosystems().filter(is_looked_up) {
                 self.count_in(CountedIn::Scope(other), package, context, source);
             }
+        }
+
+        if !added_products(package, context).is_empty() {
+            self.count_in(CountedIn::Scope(&CPE), package, context, source);
         }
 
         let counted_in = CountedIn::of(package, plan, context);

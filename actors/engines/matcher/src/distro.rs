@@ -19,6 +19,9 @@ use crate::matchers::Role;
 use crate::matchers::os::source_name;
 use crate::{MatchOptions, vendor};
 
+/// Code of the remark that a derivative was checked with its parent's advisories.
+pub const CHECKED_AS_PARENT: &str = "distro_checked_as_parent";
+
 /// The advisory data selected for an image's OS packages.
 #[derive(Debug)]
 pub(crate) struct DistroData {
@@ -290,6 +293,17 @@ pub(crate) fn choose(
         );
         problems.push(Problem::info("unfixed_issues_unknown", base.label(), message));
     }
+    let is_derivative = !family.ids.contains(&distro.id.as_str());
+    let hardened = Hardened::of(distro, &base, source);
+    if is_derivative && hardened.is_none() && fetched.is_some() {
+        let message = format!(
+            "{} was checked as {}: fixes and flaws in packages that it has rebuilt are not known",
+            distro.id,
+            base.label()
+        );
+        problems.push(Problem::info(CHECKED_AS_PARENT, "", message));
+    }
+
     // Include channels even without data: the set of lookups must not depend on their content.
     let channels = Channels::of(sbom, family.feed, &versions, options.extended_support);
     // Try the distribution's own name first: CentOS ended years before RHEL.
@@ -300,10 +314,10 @@ pub(crate) fn choose(
         backports: fetched.and_then(|_| backports(sbom, &base, source, problems)),
         fetched,
         disclosures,
-        hardened: Hardened::of(distro, &base, source),
+        hardened,
         channels,
         layered: LayeredProducts::of(sbom, &base, source, problems),
-        is_derivative: !family.ids.contains(&distro.id.as_str()),
+        is_derivative,
         // A feed that omits unfixed vulnerabilities cannot show that a language package is
         // unaffected.
         complete: family.complete && !fixed_only,

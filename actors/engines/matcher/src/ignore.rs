@@ -74,6 +74,12 @@ impl Suppressor<'_> {
         {
             return Some(("other_part_of_product", why.to_owned()));
         }
+        if let Some(program) =
+            cpe::absent_program(&finding.why.searched_name, package, &finding.details)
+        {
+            let reason = format!("the vulnerability is in the {program}, and not in the library");
+            return Some(("other_part_of_product", reason));
+        }
         if !finding.why.assumed.is_empty()
             && finding.why.rule != MatchRule::Cpe
             && let Some(why) = Evidence::of(package).contradiction(&finding.why.searched_name)

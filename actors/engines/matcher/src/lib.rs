@@ -74,6 +74,7 @@ pub use cache::AdvisoryCache;
 pub use channels::{has_extended_support, has_fips_builds, shows_extended_support};
 pub use coverage::{NVD_DATA_MISSING, lacks_rating};
 pub use dedupe::highest_epss;
+pub use distro::CHECKED_AS_PARENT;
 pub use headers::{KERNEL_HEADERS, KERNEL_HEADERS_SUPPRESSED};
 pub use layered::{content_set_remark, content_sets};
 pub use matchers::java::{JAVA_NOT_IDENTIFIED, VENDOR_RECORDS_MISSING};
@@ -91,7 +92,7 @@ pub use windows::is_windows;
 
 /// Version of the matching rules, and part of the cache key for results. Increment it whenever the
 /// same inputs would produce a different result.
-pub const RULES_VERSION: &str = "25";
+pub const RULES_VERSION: &str = "26";
 
 #[derive(Debug, Clone, Default)]
 pub struct MatchOptions {

@@ -3,13 +3,13 @@
 //! Nothing is dropped silently: data that cannot be imported is counted as a loss, and each defect
 //! of the document is an [`Issue`].
 
+mod cpes;
 mod credits;
 mod table;
 
 pub(super) use credits::Credits;
 
 use self::table::Table;
-use crate::cpe::CPES_MAX;
 use crate::development::development_only_ids;
 use crate::extras::{Extras, Header};
 use crate::foreign::{bare, from_purl};
@@ -24,7 +24,7 @@ use kedge_artifact::credentials::without_credentials;
 use kedge_artifact::distro::Distro;
 use kedge_artifact::package::{FIELD_BYTES_MAX, LICENSES_MAX, LOCATIONS_MAX};
 use kedge_artifact::package::{
-    Family, Location, Package, PackageDetails, PackageId, PackageKind, SourcePackage,
+    Location, Package, PackageDetails, PackageId, PackageKind, SourcePackage,
 };
 use kedge_artifact::problem::{Problem, SBOM_FOREIGN};
 use kedge_artifact::sbom::{
@@ -409,32 +409,6 @@ impl DocumentBuilder {
     fn keep_name(&mut self, package: &Package, name: String) {
         if !name.is_empty() && !is_package_name(package.kind, &package.name, &name) {
             self.problems.push(Problem::info(STATED_NAME, &*package.purl, name));
-        }
-    }
-
-    /// Stores the document's CPE names on a binary package. For other packages, counts the names
-    /// that are not among kedge's candidates as losses.
-    fn apply_cpes(&mut self, package: &mut Package, cpes: Vec<String>) {
-        let program = package.kind.family() == Family::Program;
-        let candidates = crate::cpe::candidates(package);
-        let mut new_cpes: Vec<String> = Vec::new();
-        for cpe in cpes {
-            let cpe = crate::cpe::formatted(&cpe).unwrap_or(cpe);
-            // For a binary, a name in the document is authoritative even if kedge would also have
-            // guessed it.
-            let new = (program || !candidates.contains(&cpe)) && !new_cpes.contains(&cpe);
-            if new && cpe.len() <= FIELD_BYTES_MAX && new_cpes.len() < CPES_MAX {
-                new_cpes.push(cpe);
-            }
-        }
-        if program && package.details == PackageDetails::None && !new_cpes.is_empty() {
-            let evidence = "sbom".to_owned();
-            package.details = PackageDetails::Program { evidence, cpes: new_cpes };
-        } else if !new_cpes.is_empty() {
-            self.count_losses(
-                "CPE names that differ from the names that kedge generates",
-                new_cpes.len(),
-            );
         }
     }
 

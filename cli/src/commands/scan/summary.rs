@@ -15,7 +15,7 @@ use kedge_matcher::{GO_BY_VERSION, KERNEL_HEADERS_SUPPRESSED, OS_BY_NVD};
 use std::path::Path;
 
 /// Problem codes that are not gaps but are still shown.
-const REMARKS: [&str; 13] = [
+const REMARKS: [&str; 14] = [
     kedge_source::OTHER_PLATFORMS,
     super::revision::IGNORED_BY_GIT,
     kedge_artifact::problem::EXECUTABLES_CUT,
@@ -29,6 +29,7 @@ const REMARKS: [&str; 13] = [
     super::on_demand::NVD_CHANGES_MISSING,
     GO_BY_VERSION,
     OS_BY_NVD,
+    kedge_matcher::CHECKED_AS_PARENT,
 ];
 
 /// Why findings are suppressed, by rule. Other rules are shown by their code.

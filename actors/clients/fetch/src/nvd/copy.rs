@@ -74,7 +74,9 @@ impl CopyRelease {
     /// Returns `None` if a mirror does not have the copy.
     pub(crate) async fn open(site: &Site<'_>) -> Result<Option<Self>, FetchError> {
         let path = file_name(CHANGES);
-        let latest = match Metadata::fetch(site, CHANGES).await {
+        // A release is published before its files are uploaded, and the `.meta` files come last.
+        let latest = site.retry_if_absent(!site.mirrored, || Metadata::fetch(site, CHANGES));
+        let latest = match latest.await {
             // Some servers return these statuses for missing files.
             Ok(None) | Err(FetchError::Status { status: 400..=403, .. }) if site.mirrored => {
                 return Ok(None);
@@ -146,8 +148,8 @@ impl CopyRelease {
             return unusable("skipped because the host has failed");
         }
 
-        let (metadata, download) =
-            tokio::join!(Metadata::fetch(site, year), site.download(&place, None));
+        let metadata = site.retry_if_absent(true, || Metadata::fetch(site, year));
+        let (metadata, download) = tokio::join!(metadata, site.download(&place, None));
         let (Some(metadata), FetchOutcome::Fresh(path, _)) = (metadata?, download?) else {
             return Err(missing(&place));
         };

@@ -7,6 +7,7 @@ use kedge_artifact::advisory::{AdvisorySource, Scope};
 use kedge_artifact::time::Timestamp;
 use kedge_fetch::PublicCopyUse::{BeforePublisher, InsteadOfPublisher, Never};
 use kedge_fetch::{PublicCopyUse, SyncOutcome};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 const COPY: &str = "github.com/fkie-cad/nvd-json-data-feeds/releases/latest/download/CVE-";
 const ALL: &str = "1999-0001=1 2003-0001=2 2003-0002=1 2004-0001=2 ";
@@ -203,6 +204,25 @@ async fn years_from_an_earlier_release_come_from_the_publisher() {
 
     assert!(days(&outcome).contains("2003-0002=4"));
     assert!(remarks(&outcome).contains("earlier release"));
+}
+
+#[tokio::test]
+async fn a_checksum_that_is_still_being_uploaded_is_requested_again() {
+    let place = Sources::new().await.place;
+    let root = place.path("mirror");
+    let is_uploaded = AtomicBool::new(false);
+
+    let server = Server::start(move |request| {
+        if request.target.ends_with("CVE-2003.meta") && !is_uploaded.swap(true, Ordering::Relaxed) {
+            Reply::new(404, "")
+        } else {
+            file(&root, request)
+        }
+    });
+    let sources = Sources { place, server: server.await };
+
+    assert_eq!(days(&sources.sync(3, InsteadOfPublisher, None).await), ALL);
+    assert_eq!(sources.requested(FILES), "");
 }
 
 /// Serves a change of January 3 as the first of `total` results. Further pages are missing.

@@ -331,20 +331,31 @@ fn replace(module: &mut Module, path: &str, version: &str, sum: &str) {
     sum.clone_into(&mut module.sum);
 }
 
+/// Gives a main module the release that another source states, unless the binary has its own.
+pub fn set_go_release(module: &mut Package, release: &str) {
+    let is_main = matches!(module.details, PackageDetails::Go { main: true, .. });
+    let version = format!("v{release}");
+
+    if is_main && (module.version == DEVEL || supersedes_pseudo(&version, &module.version)) {
+        module.purl = purl_of(&module.name, &version);
+        module.version = version;
+    }
+}
+
+fn purl_of(path: &str, version: &str) -> String {
+    let (namespace, name) = path.rsplit_once('/').unwrap_or(("", path));
+    // `(devel)` means that there is no version.
+    let version = if version == DEVEL { "" } else { version };
+
+    let parts = PurlParts { kind: "golang", namespace, name, version, ..PurlParts::default() };
+    purl::build(&parts).unwrap_or_default()
+}
+
 fn package(module: Module, toolchain: &str, code: GoCode) -> Package {
     let Module { path, version, sum, main, .. } = module;
-    let (namespace, name) = path.rsplit_once('/').unwrap_or(("", &path));
-    let purl = purl::build(&PurlParts {
-        kind: "golang",
-        namespace,
-        name,
-        // `(devel)` means that there is no version.
-        version: if version == DEVEL { "" } else { &version },
-        ..PurlParts::default()
-    });
     Package {
         id: PackageId(String::new()),
-        purl: purl.unwrap_or_default(),
+        purl: purl_of(&path, &version),
         name: path,
         version,
         kind: PackageKind::Go,

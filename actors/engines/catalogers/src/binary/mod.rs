@@ -34,6 +34,7 @@ mod tests;
 
 pub use self::classify::{ClassifierError, Classifiers, UserClassifiers, built_in};
 pub use self::embedded::{NATIVE_IMAGE_NOT_READ, PACKED_NOT_READ, PYINSTALLER};
+pub use self::golang::set_go_release;
 
 use self::classify::ClassifierScan;
 use self::limits::{FILE_BYTES_MIN, HEAD_BYTES};
@@ -47,7 +48,7 @@ use std::sync::Arc;
 pub const PROGRAM_VERSION_UNKNOWN: &str = "program_version_unknown";
 
 /// Incremented when a classifier changes, or when the output for the same input changes.
-pub const VERSION: u32 = 16;
+pub const VERSION: u32 = 17;
 
 /// The `evidence` value of a binary identified by a package note.
 pub const ELF_NOTE: &str = "elf-note";

@@ -178,7 +178,9 @@ impl Scan {
             Format::Pe | Format::MachO => memmem::find(head, b"Go build ID: \"").is_some(),
             Format::MachOFat => false,
         };
-        let memory = Memory::of(format, head).filter(|_| is_go);
+        // A build may omit the build ID. Only Go's linker puts the section table at the start.
+        let is_linked_by_go = section_table.as_ref().is_some_and(|it| it.start < head.len() as u64);
+        let memory = Memory::of(format, head).filter(|_| is_go || is_linked_by_go);
         let order = match format {
             Format::Elf(elf) => Some(elf.order),
             Format::Pe | Format::MachO => Some(Order::Little),
@@ -376,6 +378,15 @@ impl Scan {
         {
             return Some(BuildInfo { toolchain, list: list.unwrap_or_default() });
         }
+
+        // esbuild removes the build info from its releases.
+        let without_info = self.pointed.as_ref().filter(|_| self.go.pointers.is_none());
+        if let Some(toolchain) = without_info.and_then(|it| it.linked_toolchain())
+            && let Some(list) = list
+        {
+            return Some(BuildInfo { toolchain, list });
+        }
+
         if self.go.pointers.is_some() || list.is_some() {
             problems.degraded(
                 "go_toolchain_unknown",

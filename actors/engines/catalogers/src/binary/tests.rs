@@ -222,6 +222,27 @@ fn go_packages_carry_purl_sum_and_toolchain() {
 }
 
 #[test]
+fn a_classifier_supplies_the_release_of_a_main_module_that_lacks_it() {
+    for (built, expected) in [("(devel)", "v1.34.3"), ("v1.35.0", "v1.35.0")] {
+        let list =
+            format!("path\tk8s.io/kubernetes/cmd/kubectl\nmod\tk8s.io/kubernetes\t{built}\t\n");
+        let mut program = Program::new(true, false);
+        program.section(b"\0v1.34.3\0");
+        program.section(&go_info("go1.22.3", &marked(&list)));
+
+        let mut scanner = BinaryScanner::new("usr/bin/kubectl");
+        scanner.feed(&program.finish());
+        let found = scanner.finish();
+
+        assert_eq!(
+            listed(&found),
+            [format!("k8s.io/kubernetes {expected}"), "stdlib 1.22.3".into()]
+        );
+        assert_eq!(found.packages[0].purl, format!("pkg:golang/k8s.io/kubernetes@{expected}"));
+    }
+}
+
+#[test]
 fn go_programs_without_modules_have_their_path_only() {
     let program = |list: &[u8], toolchain: &str| {
         let mut program = Program::new(true, false);
@@ -293,6 +314,24 @@ fn older_go_programs_that_are_not_kept_lose_only_their_toolchain() {
     assert_eq!(found.problems.len(), 1);
     assert_eq!(found.problems[0].code, "go_toolchain_unknown");
     assert_eq!(found.problems[0].place, "/usr/bin/x");
+}
+
+#[test]
+fn without_build_info_the_only_linked_version_is_the_toolchain() {
+    let scan_with = |strings: &[u8]| {
+        let mut program = Program::new(true, false);
+        let note = [4, 8, 4].map(|value| program.number(value, 4)).concat();
+        program.section(&[note.as_slice(), b"Go\0\0buildid!"].concat());
+        program.section(strings);
+        program.section(&marked(LIST));
+        scan(&program.finish(), 4096)
+    };
+
+    let found = scan_with(b"go1.21go1.22 fips_go1.26.go\0go1.22.3\0");
+    assert_eq!(listed(&found), GO_LISTED);
+    assert_eq!(found.problems, []);
+
+    assert_eq!(scan_with(b"go1.21.0\0go1.22.3\0").problems[0].code, "go_toolchain_unknown");
 }
 
 #[test]

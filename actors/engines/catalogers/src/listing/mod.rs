@@ -26,6 +26,12 @@ use kedge_artifact::purl::{PurlParts, build};
 use std::collections::{HashMap, HashSet};
 use std::fmt::Display;
 
+/// Returns a number or string of a TOML file as text.
+pub(super) fn scalar(value: Option<&toml::Value>) -> String {
+    let number = value.and_then(toml::Value::as_integer).map(|number| number.to_string());
+    number.or_else(|| Some(value?.as_str()?.to_owned())).unwrap_or_default()
+}
+
 /// The fields of a listed package.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct ListedPackage<'a> {
@@ -308,6 +314,18 @@ impl Listing {
         match development {
             true => self.problems.info(DEVELOPMENT_NOT_READ, cut(message, MESSAGE_BYTES_MAX)),
             false => self.degraded(code, message),
+        }
+    }
+
+    /// Reports a version of the file's format whose major number is not one of `known`. The file may have
+    /// packages in a place that the reader does not look at. An empty version is the oldest.
+    pub(super) fn check_format(&mut self, code: &str, version: &str, known: &[&str]) {
+        let version = version.trim_matches('"');
+        let major = version.split('.').next().unwrap_or_default();
+
+        if !version.is_empty() && !known.contains(&major) {
+            let what = format_args!("unknown lock file version {version:?}; upgrade kedge");
+            self.degraded(code, what);
         }
     }
 

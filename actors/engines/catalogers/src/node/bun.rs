@@ -20,7 +20,7 @@ pub(crate) const CATALOGER: Cataloger = Cataloger {
     name: "bun-lock",
     about: "Node modules locked by Bun: bun.lock",
     reads: Reads::Declared,
-    version: 5,
+    version: 6,
     endings: &["bun.lock"],
     wants,
     catalog,
@@ -45,6 +45,8 @@ struct Document<'a> {
     workspaces: json::Rows<'a>,
     #[serde(borrow, default)]
     packages: json::Rows<'a>,
+    #[serde(borrow, rename = "lockfileVersion")]
+    format: Option<&'a RawValue>,
 }
 
 /// A workspace, or the object in an entry.
@@ -73,6 +75,9 @@ fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
         Err(what) => return listing::malformed(file.path, "bun_lock_malformed", what),
     };
     let mut lock = Listing::of(file.path);
+    let format = document.format.map_or("", RawValue::get);
+    lock.check_format("bun_lock_malformed", format, &["0", "1", "2", "3"]);
+
     let workspaces: HashMap<&str, &RawValue> =
         document.workspaces.0.iter().map(|(path, raw)| (path.as_ref(), *raw)).collect();
     let mut places: HashMap<&str, u32> = HashMap::new();

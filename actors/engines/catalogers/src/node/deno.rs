@@ -18,7 +18,7 @@ pub(crate) const CATALOGER: Cataloger = Cataloger {
     name: "deno-lock",
     about: "npm and JSR modules locked by Deno: deno.lock",
     reads: Reads::Declared,
-    version: 2,
+    version: 3,
     endings: &["deno.lock"],
     wants,
     catalog,
@@ -45,6 +45,8 @@ struct Document<'a> {
     packages: Option<&'a RawValue>,
     #[serde(borrow)]
     specifiers: Option<&'a RawValue>,
+    #[serde(borrow, rename = "version")]
+    format: Option<&'a RawValue>,
 }
 
 #[derive(Deserialize)]
@@ -71,8 +73,11 @@ fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
         Ok(document) => document,
         Err(what) => return listing::malformed(file.path, "deno_lock_malformed", what),
     };
-    let mut reader =
-        Reader { lock: Listing::of(file.path), keys: HashMap::new(), names: HashMap::new() };
+    let mut lock = Listing::of(file.path);
+    let format = document.format.map_or("", RawValue::get);
+    lock.check_format("deno_lock_malformed", format, &["2", "3", "4", "5"]);
+
+    let mut reader = Reader { lock, keys: HashMap::new(), names: HashMap::new() };
     let mut dependents = Vec::new();
     let mut specifiers = json::strings(document.specifiers);
     if let Some(inner) = document.packages.and_then(json::member::<Inner<'_>>) {

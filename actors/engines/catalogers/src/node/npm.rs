@@ -1,4 +1,4 @@
-//! npm's lock files: `package-lock.json` and `npm-shrinkwrap.json`, versions 1 to 3.
+//! npm's lock files: `package-lock.json` and `npm-shrinkwrap.json`, versions 1 to 4.
 //!
 //! Format: docs.npmjs.com, "package-lock.json". Since version 2, `packages` has an entry for each
 //! install path (`node_modules/a/node_modules/b`). In version 1, `dependencies` nests in the same
@@ -22,7 +22,7 @@ pub(crate) const CATALOGER: Cataloger = Cataloger {
     name: "npm-lock",
     about: "Node modules locked by npm: package-lock.json, npm-shrinkwrap.json",
     reads: Reads::Declared,
-    version: 5,
+    version: 6,
     endings: &["package-lock.json", "npm-shrinkwrap.json"],
     wants,
     catalog,
@@ -51,6 +51,8 @@ struct Document<'a> {
     packages: Option<json::Rows<'a>>,
     #[serde(borrow)]
     dependencies: Option<json::Rows<'a>>,
+    #[serde(borrow, rename = "lockfileVersion")]
+    format: Option<&'a RawValue>,
 }
 
 /// An entry of `packages` (since version 2) or `dependencies` (version 1).
@@ -110,8 +112,11 @@ fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
         Ok(document) => document,
         Err(what) => return listing::malformed(file.path, "npm_lock_malformed", what),
     };
-    let mut reader =
-        Reader { lock: Listing::of(file.path), places: HashMap::new(), dependencies: Vec::new() };
+    let mut lock = Listing::of(file.path);
+    let format = document.format.map_or("", RawValue::get);
+    lock.check_format("npm_lock_malformed", format, &["1", "2", "3", "4"]);
+
+    let mut reader = Reader { lock, places: HashMap::new(), dependencies: Vec::new() };
     match (document.packages, document.dependencies) {
         (Some(packages), _) => reader.flat(packages, document.name.as_ref()),
         (None, nested) => {

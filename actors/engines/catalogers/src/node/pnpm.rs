@@ -57,12 +57,9 @@ fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
             continue;
         }
         let version = document.field("lockfileVersion").unwrap_or_default();
-        let major = version.split('.').next().and_then(|text| text.parse::<u32>().ok());
-        if !matches!(major, Some(5..=9 | 13)) {
-            let what = format_args!("unknown lockfileVersion {version:?}; upgrade kedge");
-            lock.degraded("pnpm_lock_malformed", what);
-        }
+        lock.check_format("pnpm_lock_malformed", version, &["5", "6", "7", "8", "9", "13"]);
 
+        let major = version.split('.').next().and_then(|text| text.parse::<u32>().ok());
         let slashed = major.unwrap_or(9) < 6;
         Reader { lock: &mut lock, slashed, keys: HashMap::new() }.read(document);
 

@@ -23,7 +23,7 @@ pub(crate) const CATALOGER: Cataloger = Cataloger {
     name: "python-lock",
     about: "locked Python distributions: poetry.lock, uv.lock, *.py.lock, pdm.lock, pylock.toml",
     reads: Reads::Declared,
-    version: 5,
+    version: 6,
     endings: &[".lock", ".toml"],
     wants,
     catalog,
@@ -50,16 +50,31 @@ fn is_pylock(name: &str) -> bool {
     })
 }
 
+fn check_format(lock: &mut Listing, document: &toml::Table) {
+    let metadata = |key| document.get("metadata")?.get(key);
+    let uv = (document.get("version"), &["1"][..]);
+    let pep_751 = (document.get("lock-version"), &["1"][..]);
+    let poetry = (metadata("lock-version"), &["1", "2"][..]);
+    let pdm = (metadata("lock_version"), &["2", "3", "4"][..]);
+
+    for (version, known) in [uv, pep_751, poetry, pdm] {
+        lock.check_format("python_lock_malformed", &listing::scalar(version), known);
+    }
+}
+
 fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
     let document = match listing::toml(file.bytes) {
         Ok(document) => document,
         Err(what) => return listing::malformed(file.path, "python_lock_malformed", what),
     };
+    let mut lock = Listing::of(file.path);
+    check_format(&mut lock, &document);
+
     let rows = document.get("package").or_else(|| document.get("packages"));
     let Some(Value::Array(rows)) = rows else {
         return match rows {
             // A project without dependencies.
-            None if !document.is_empty() => CatalogResult::default(),
+            None if !document.is_empty() => lock.finish(),
             _ => listing::malformed(
                 file.path,
                 "python_lock_malformed",
@@ -67,7 +82,6 @@ fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
             ),
         };
     };
-    let mut lock = Listing::of(file.path);
     let name = file_name(file.path);
     let defaults = groups::texts(document.get("default-groups"));
     let members = groups::texts(document.get("manifest").and_then(|it| it.get("members")));

@@ -177,3 +177,24 @@ fn dotnet() {
     let tests = assets(r#", "Microsoft.NET.Test.Sdk": {"target": "Package"}"#);
     check("obj/project.assets.json", &tests, "Analyzer* Json* Own* Loaded* Shared*");
 }
+
+#[test]
+fn a_lock_file_of_an_unknown_version_is_a_gap() {
+    let formats = [
+        ("package-lock.json", r#"{"lockfileVersion": N}"#, "4"),
+        ("bun.lock", r#"{"lockfileVersion": N}"#, "3"),
+        ("deno.lock", r#"{"version": "N"}"#, "5"),
+        ("Cargo.lock", "version = N", "4"),
+        ("uv.lock", "version = N", "1"),
+        ("pylock.toml", "lock-version = 'N.1'", "1"),
+        ("poetry.lock", "metadata.lock-version = 'N.1'", "2"),
+        ("pdm.lock", "metadata.lock_version = 'N.5.0'", "4"),
+    ];
+
+    for (path, text, newest) in formats {
+        check(path, &text.replace('N', newest), "");
+
+        let problems = read(path, &text.replace('N', "20")).problems;
+        assert!(problems[0].is_gap() && problems[0].message.contains("upgrade kedge"), "{path}");
+    }
+}

@@ -66,13 +66,15 @@ pub(crate) fn parse_overrides(
     out: &mut Output<'_>,
 ) -> Result<(), ParseError> {
     let mut left_out = 0;
-    archive::each_record(input, out, &mut |name, bytes, out| match replacement(
-        driver,
-        bytes,
-        &mut left_out,
-    ) {
-        Ok(advisory) => out.advisory(advisory),
-        Err(message) => out.skip("nvd_override_unusable", name, message),
+    archive::each_record(input, out, &mut |name, bytes, out| {
+        if name.ends_with(".schema.json") {
+            return;
+        }
+
+        match replacement(driver, bytes, &mut left_out) {
+            Ok(advisory) => out.advisory(advisory),
+            Err(message) => out.skip("nvd_override_unusable", name, message),
+        }
     })?;
     report_skipped(left_out, out);
     Ok(())

@@ -189,3 +189,37 @@ fn a_snap_is_made_of_the_packages_that_were_staged() {
     assert_eq!(names(&analysis), ["deb bash 1", "snap tool 1"]);
     assert_eq!(codes(&analysis), ["package_database_elsewhere"]);
 }
+
+/// Returns a Go program that was built without a version.
+fn go_program(module: &str) -> Vec<u8> {
+    let list = [
+        &b"\x30\x77\xaf\x0c\x92\x74\x08\x02\x41\xe1\xc1\x07\xe6\xd6\x18\xe6"[..],
+        format!("mod\t{module}\t(devel)\t\n").as_bytes(),
+        b"\xf9\x32\x43\x31\x86\x18\x20\x72\x00\x82\x42\x10\x41\x16\xd8\xf2",
+    ]
+    .concat();
+
+    let mut bytes = crate::support::program("");
+    bytes.extend(b"\xff Go buildinf:\x08\x02");
+    bytes.resize(160, 0);
+    for string in [b"go1.22.3".as_slice(), &list] {
+        bytes.push(u8::try_from(string.len()).unwrap());
+        bytes.extend(string);
+    }
+    bytes.resize(4096, 0);
+    bytes
+}
+
+#[test]
+fn only_the_go_program_that_a_conda_package_is_named_after_gets_its_version() {
+    let record = r#"{"name": "acme-cli", "version": "2.1.0", "files": ["bin/a.exe", "bin/b.exe"]}"#;
+
+    let mut layer = tar();
+    layer.file("conda-meta/acme-cli-2.1.0-0.json", record);
+    layer.file("bin/a.exe", go_program("example.org/acme/v2"));
+    layer.file("bin/b.exe", go_program("example.org/other/cli"));
+
+    let mut modules = names(&squashed(&[&layer]));
+    modules.retain(|name| name.contains("example.org"));
+    assert_eq!(modules, ["go example.org/acme/v2 v2.1.0", "go example.org/other/cli (devel)"]);
+}

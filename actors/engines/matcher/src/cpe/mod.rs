@@ -18,7 +18,7 @@ use crate::limits::CPES_PER_PACKAGE_MAX;
 use crate::matchers::kinds::Naming;
 use crate::matchers::{conda, os};
 
-pub(crate) use siblings::sibling;
+pub(crate) use siblings::{absent_program, sibling};
 pub(crate) use system::System;
 
 /// A product and its installed version.
@@ -56,6 +56,19 @@ pub(crate) fn names(package: &Package, naming: Naming) -> Vec<Name> {
 
     // A library is not the program with the same name.
     if matches!(naming, Naming::Library(_)) { names } else { with_aliases(names) }
+}
+
+/// Returns the cataloged product of a repository such as `curl/curl`, at a tag such as `curl-8_0_1`.
+pub(crate) fn of_repository(package: &Package) -> Vec<Name> {
+    let Some((owner, name)) = package.name.split_once('/') else { return Vec::new() };
+    let by_name = || catalog().by_package(name).filter(|_| owner == name);
+    let product = catalog().by_cpe(&format!("{owner}:{name}").to_lowercase()).or_else(by_name);
+
+    let version = package.version.trim_start_matches(|c: char| !c.is_ascii_digit());
+    let version = version.replace('_', ".");
+
+    let cpes = product.filter(|_| version.contains('.')).into_iter().flat_map(Product::all_cpes);
+    cpes.map(|cpe| Name { product: cpe.to_owned(), version: version.clone() }).collect()
 }
 
 /// Returns NVD's spelling of a version that is a time. Alpine writes MinIO's `2025-05-24t17-08-30z` as

@@ -2,6 +2,29 @@
 //!
 //! The list is deliberately short: each entry comes from an investigated report.
 
+use kedge_artifact::package::{Package, PackageKind};
+
+/// Products, and the name under which descriptions mention a program that their library does not contain.
+const PROGRAMS: [(&str, &str); 2] =
+    [("sqlite:sqlite", "command-line shell"), ("uclouvain:openjpeg", "OpenJPIP server")];
+
+/// Returns the program that a description is about, if the package is only the product's library.
+pub(crate) fn absent_program(
+    product: &str,
+    package: &Package,
+    description: &str,
+) -> Option<&'static str> {
+    let mut files = package.locations.iter().filter_map(|it| it.path.rsplit('/').next()).peekable();
+    let is_library_file = package.kind == PackageKind::Binary
+        && files.peek().is_some()
+        && files.all(|name| name.starts_with("lib"));
+    let is_library =
+        is_library_file || package.kind == PackageKind::Conda && package.name.starts_with("lib");
+
+    let (_, program) = PROGRAMS.iter().find(|(known, _)| *known == product)?;
+    (is_library && description.contains(program)).then_some(program)
+}
+
 /// Packages of a product that a vulnerability does not affect.
 struct Sibling {
     product: &'static str,

@@ -151,8 +151,13 @@ fn is_overruled(hit: &Hit<'_>, author: Author, statements: &[Statement<'_>]) -> 
         let is_for_other_systems =
             from(later).all(|it| !it.applies) && from(later).any(|it| names_system(it.row));
 
+        // A line that has received a fix was affected, even if the later source does not list it.
+        let omits_fixed_line = installed.has_fix_in_line()
+            && !ranges(later).any(|range| installed.shares_line_with_end(range));
+
         // NVD starts at the oldest supported release, which is not where the flaw was introduced.
         let is_introduced_later = later == Author::Override
+            && !omits_fixed_line
             && installed.range.is_some_and(|range| range.introduced.is_none())
             && ranges(later).next().is_some()
             && ranges(later).all(|range| installed.precedes(range));

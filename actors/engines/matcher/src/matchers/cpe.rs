@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 
 use kedge_artifact::advisory::{Level, Scope};
 use kedge_artifact::finding::MatchRule;
-use kedge_artifact::package::{Package, PackageKind};
+use kedge_artifact::package::{Package, PackageDetails, PackageKind};
 use kedge_products::catalog;
 
 use super::kinds::{self, Data, Naming};
@@ -51,6 +51,21 @@ pub(crate) fn composer_name(package: &Package) -> Option<&'static str> {
     let product =
         (package.kind == PackageKind::Binary).then(|| catalog().by_package(&package.name))??;
     product.composer.as_deref()
+}
+
+/// Returns the products of a package that NVD does not otherwise cover: those that an SBOM's author has
+/// stated, or the one whose repository a `pkg:github` URL names.
+pub(crate) fn added_products(package: &Package, context: &Context<'_>) -> Vec<cpe::Name> {
+    let has_own_cpes = matches!(kinds::of(package.kind).data, Data::Cpe(_) | Data::Distro);
+    if has_own_cpes || context.lacks_ecosystem(package.kind) {
+        Vec::new()
+    } else if package.kind == PackageKind::GithubAction {
+        cpe::of_repository(package)
+    } else if matches!(package.details, PackageDetails::Program { .. }) {
+        cpe::names(package, Naming::Stated)
+    } else {
+        Vec::new()
+    }
 }
 
 /// Returns true if a package that only NVD covers has a CPE and a version.

@@ -33,6 +33,7 @@ use crate::cpe::{System, is_of_other_edition};
 use crate::distro::DistroData;
 use crate::headers::is_kernel_headers;
 use crate::owner::Owners;
+use crate::row::may_affect;
 
 /// The scope of lookups by CPE.
 pub(crate) static CPE: Scope = Scope::Cpe;
@@ -201,6 +202,8 @@ pub(crate) struct Plan<'a> {
     pub(crate) skipped: Option<(&'a Scope, Cow<'a, str>)>,
     /// Rules out unrelated artifacts with the same name as a skipped Java archive.
     evidence: Option<java::Evidence<'a>>,
+    /// The release that a skipped fork is based on, which rules out the advisories for other releases.
+    base_version: Option<(Scheme, &'a str)>,
 }
 
 impl Plan<'_> {
@@ -212,18 +215,18 @@ impl Plan<'_> {
 
 impl<'a> Plan<'a> {
     const fn of(lookups: Vec<Lookup<'a>>) -> Self {
-        Self { lookups, problem: None, skipped: None, evidence: None }
+        Self { lookups, problem: None, skipped: None, evidence: None, base_version: None }
     }
 
-    const fn problem(problem: Problem) -> Self {
-        Self { lookups: Vec::new(), problem: Some(problem), skipped: None, evidence: None }
+    fn problem(problem: Problem) -> Self {
+        Self { problem: Some(problem), ..Self::of(Vec::new()) }
     }
 
     /// Returns the plan for a package that may have advisories but cannot be compared with them.
     fn skipped(package: &'a Package, name: Cow<'a, str>, problem: Problem) -> Self {
         let unasked = kinds::of(package.kind).ecosystem().map(|scope| (scope, name));
         let evidence = Some(java::Evidence::of(package));
-        Self { lookups: Vec::new(), problem: Some(problem), skipped: unasked, evidence }
+        Self { skipped: unasked, evidence, ..Self::problem(problem) }
     }
 
     /// Returns the plan's problem, if any. It is downgraded to a remark if no advisory has the
@@ -236,10 +239,11 @@ impl<'a> Plan<'a> {
         let mut problem = self.problem.clone()?;
         let is_unknown = self.skipped.as_ref().is_some_and(|(scope, name)| {
             let evidence = self.evidence.filter(|_| scope.is_short(name));
-            source.candidates(scope, name).is_ok_and(|rows| {
-                rows.iter()
-                    .all(|row| evidence.is_some_and(|it| it.rules_out(&row.affected.package)))
-            })
+            let is_ruled_out = |Candidate { affected: row, .. }: &Candidate| {
+                evidence.is_some_and(|it| it.rules_out(&row.package))
+                    || self.base_version.is_some_and(|(scheme, it)| !may_affect(row, scheme, it))
+            };
+            source.candidates(scope, name).is_ok_and(|rows| rows.iter().all(is_ruled_out))
         });
         let is_in_nvd = |lookup: &Lookup<'_>| {
             lookup.rule == MatchRule::Cpe
@@ -263,6 +267,9 @@ pub(crate) fn plan<'a>(package: &'a Package, context: &'a Context<'a>) -> Plan<'
     }
 
     let mut plan = (kinds::of(package.kind).plan)(package, context);
+    let products = cpe::added_products(package, context).into_iter();
+    plan.lookups.extend(products.map(|name| cpe::cpe_lookup(name, Role::Disclosure)));
+
     let installed = context.owners.of_package(package).map_or(package, |owner| owner.package);
     plan.lookups.retain(|it| *it.scope != CPE || !is_of_other_edition(&it.name, installed));
 

@@ -106,5 +106,6 @@ fn plan_upstream<'a>(package: &'a Package, chosen: &'a DistroData) -> Plan<'a> {
         problem: Some(Problem::degraded("vendor_package", place(package), what)),
         skipped: Some((&chosen.base, Cow::Borrowed(source_name(package)))),
         evidence: None,
+        base_version: None,
     }
 }

@@ -5,6 +5,7 @@ use std::borrow::Cow;
 
 use kedge_artifact::package::Package;
 use kedge_artifact::problem::{Problem, ProblemSeverity};
+use kedge_version::Scheme;
 
 use super::{Context, Plan, language, place};
 
@@ -21,10 +22,11 @@ pub(super) fn plan<'a>(package: &'a Package, context: &'a Context<'a>) -> Plan<'
         Some(origin @ "local") => {
             Plan::problem(Problem { severity: ProblemSeverity::Info, ..problem(origin) })
         }
-        // May be a fork or copy of a public crate, which is a gap if advisories have its name.
-        Some(origin @ ("git" | "registry")) => {
-            Plan::skipped(package, Cow::Borrowed(&package.name), problem(origin))
-        }
+        // May be a fork or copy of a public crate, which is a gap if that has an advisory for the version.
+        Some(origin @ ("git" | "registry")) => Plan {
+            base_version: Some((Scheme::Semver, &package.version)),
+            ..Plan::skipped(package, Cow::Borrowed(&package.name), problem(origin))
+        },
         Some(_) | None => language::plan(package, context),
     }
 }

@@ -48,6 +48,20 @@ fn sibling_artifact() {
 }
 
 #[test]
+fn a_library_lacks_the_flaws_of_its_products_programs() {
+    let row = row("cpe", "sqlite:sqlite", "CVE-1").fixed("4");
+    let text = "SQLite command-line shell runs a command";
+    let feed = feed(vec![row.edit(|record, _| record.details = text.to_owned())]);
+
+    for (path, is_reported) in [("/lib/libsqlite3.so.0", false), ("/bin/sqlite3", true)] {
+        let mut sqlite = program("sqlite", "3.54.1", &["a:sqlite:sqlite:3.54.1"]);
+        sqlite.locations[0].path = path.to_owned();
+
+        assert_eq!(!matches(None, vec![sqlite], &feed).findings.is_empty(), is_reported, "{path}");
+    }
+}
+
+#[test]
 fn artifact_of_another_group() {
     // Otherwise any `core` would match the `core` of every group.
     let feed = feed(vec![

@@ -78,17 +78,19 @@ fn platforms_must_be_the_images_own() {
 }
 
 #[test]
-fn kinds_with_better_data_are_never_looked_up() {
+fn a_stated_cpe_counts_unless_a_distribution_decides() {
     let feed = feed(vec![row("cpe", "x:x", "CVE-1").fixed("9")]).covering(&["npm", "rubygems"]);
     let reported = |kind| {
         let mut package = program("x", "1.0.0", &["a:x:x:1.0.0"]);
         package.kind = kind;
         found(&matches(distro("debian", "12"), vec![package], &feed))
     };
-    for kind in [Npm, Gem, Deb, Apk, Terraform] {
+    for kind in [Deb, Apk] {
         assert_eq!(reported(kind), [""; 0], "{kind}");
     }
-    assert_eq!(reported(Kernel), ["CVE-1 x"]);
+    for kind in [Kernel, Npm, Gem, Terraform] {
+        assert_eq!(reported(kind), ["CVE-1 x"], "{kind}");
+    }
 }
 
 #[test]

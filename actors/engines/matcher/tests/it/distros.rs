@@ -96,8 +96,9 @@ fn ubuntu_and_derivatives_that_keep_the_codename() {
         distro.codename = "jammy".into();
         distro.id_like = vec!["ubuntu".into(), "debian".into()];
     }
-    for distro in [distro("ubuntu", "22.04"), neon] {
+    for (distro, is_derivative) in [(distro("ubuntu", "22.04"), false), (neon, true)] {
         let result = matches(distro, vec![package(Deb, "bash", "5.1-6")], &feed);
+        assert_eq!(codes(&result).contains(&kedge_matcher::CHECKED_AS_PARENT), is_derivative);
         assert_eq!(found(&result), ["UBUNTU-CVE-1 bash"]);
         assert_eq!(result.findings[0].aliases, ["CVE-1"]);
         assert_eq!(result.findings[0].cves, ["CVE-1"]);

@@ -329,3 +329,30 @@ fn crates_from_elsewhere_are_not_those_of_crates_io() {
     check(Some("git"), false);
     check(Some("registry"), false);
 }
+
+#[test]
+fn a_fork_of_a_crate_is_a_gap_only_if_its_version_has_an_advisory() {
+    let feed = feed(vec![row("crates.io", "time", "RUSTSEC-1").fixed("0.2.23")]);
+
+    for (version, is_gap) in [("0.2.9", true), ("0.3.0-rc2", false), ("main", true)] {
+        let mut time = package(PackageKind::Rust, "time", version);
+        time.origin = Some("git".to_owned());
+
+        assert_eq!(matches(None, vec![time], &feed).problems[0].is_gap(), is_gap, "{version}");
+    }
+}
+
+#[test]
+fn the_repository_of_a_product_is_matched_against_nvd() {
+    let feed = feed(vec![
+        row("cpe", "haxx:curl", "CVE-1").fixed("8.1.0"),
+        row("cpe", "haxx:curl", "CVE-2").fixed("7.0.0"),
+    ]);
+    let repository = |name| vec![package(PackageKind::GithubAction, name, "curl-8_0_0")];
+
+    assert_eq!(found(&matches(None, repository("curl/curl"), &feed)), ["CVE-1 curl/curl"]);
+    assert_eq!(found(&matches(None, repository("acme/curl"), &feed)), [""; 0]);
+
+    let without_nvd = matches(None, repository("curl/curl"), &crate::fixture::feed(Vec::new()));
+    assert!(codes(&without_nvd).contains(&kedge_matcher::NVD_DATA_MISSING));
+}

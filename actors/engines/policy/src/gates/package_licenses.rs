@@ -96,13 +96,11 @@ fn check(rule: &Rule<'_>, sink: &mut Sink<'_, '_>) -> Result<(), CannotEvaluate>
         LicenseRule { denied: denied.collect(), accepted: rule.params.list("except") };
     let kind = rule.params.text("package_type");
 
-    // A company's own code needs no license.
+    // A project's own license binds its users, and not the project.
     let sbom = &rule.facts.sbom;
-    let is_exempt = |package: &Package| sbom.is_own(package) && licenses::of(package).is_none();
-
     let shipped =
         sbom.packages.iter().filter(|package| !package.development && is_type(package, kind));
-    let packages: Vec<&Package> = shipped.filter(|package| !is_exempt(package)).collect();
+    let packages: Vec<&Package> = shipped.filter(|package| !sbom.is_own(package)).collect();
 
     // This rule has a finding for each package without license data.
     if kind.is_none() && license_rule.denial(None).is_some() {

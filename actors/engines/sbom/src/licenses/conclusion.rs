@@ -142,13 +142,14 @@ fn stricter(stated: &License, files: &[LicenseFile]) -> Option<License> {
         found().filter_map(|name| License::parse(name)).any(|it| it.category() <= chosen);
     let allowed = if is_confirmed { strictest } else { Some(chosen) };
 
-    // The LGPL comes with the text of the GPL.
+    // The LGPL comes with the text of the GPL, and Ruby's license offers the GPL as an alternative.
     let is_lesser =
         found().any(|name| name.starts_with("LGPL")) && stated.to_string().contains("LGPL");
+    let explains_gpl = is_lesser || stated.names().contains(&"Ruby");
     let main = files
         .iter()
         .filter_map(|file| file.licenses.first())
-        .filter(|it| !is_lesser || !it.starts_with("GPL"));
+        .filter(|it| !explains_gpl || !it.starts_with("GPL"));
 
     let main = main.filter_map(|name| License::parse(name));
     let stricter =
@@ -247,6 +248,7 @@ mod tests {
     fn a_stricter_main_license_adds_to_the_declaration() {
         assert_eq!(concluded(&["MIT"], &[&["GPL-3.0-only"]]), "MIT AND GPL-3.0-only");
         assert_eq!(concluded(&["MIT"], &[&["MIT", "GPL-3.0-only"]]), "MIT");
+        assert_eq!(concluded(&["Ruby"], &[&["GPL-2.0-only"]]), "Ruby");
         assert_eq!(
             concluded(&["LGPL-3.0-only"], &[&["GPL-3.0-only"], &["LGPL-3.0-only"]]),
             "LGPL-3.0-only"

@@ -240,6 +240,10 @@ mod tests {
                 "GPL-2.0-only WITH Classpath-exception-2.0",
             ),
             (
+                "https://oss.oracle.com/licenses/CDDL+GPL-1.1",
+                "CDDL-1.1 OR GPL-2.0-only WITH Classpath-exception-2.0",
+            ),
+            (
                 "CDDL + GPLv2 with classpath exception",
                 "CDDL-1.1 OR GPL-2.0-only WITH Classpath-exception-2.0",
             ),

@@ -126,10 +126,11 @@ pub(super) fn license(name: &str) -> Option<String> {
     by_key(name).or_else(|| without_abbreviation(name))
 }
 
-/// Returns the expression for the name under which the Java EE libraries offer a choice.
+/// Returns the expression for the name or URL under which the Java EE libraries offer a choice.
 pub(super) fn choice(name: &str) -> Option<&'static str> {
-    let is_of_java_ee =
-        name.starts_with("CDDL") && key(name) == "cddl + gpl 2 with classpath exception";
+    let is_of_java_ee = name.starts_with("CDDL")
+        && key(name) == "cddl + gpl 2 with classpath exception"
+        || is_url(name) && name.contains("/CDDL+GPL");
     is_of_java_ee.then_some("CDDL-1.1 OR GPL-2.0-only WITH Classpath-exception-2.0")
 }
 

@@ -2,7 +2,7 @@
 
 use crate::foreign::codes;
 use crate::sample::{info, sample};
-use kedge_artifact::package::PackageKind;
+use kedge_artifact::package::{PackageDetails, PackageKind};
 use kedge_sbom::convert::{convert, losses};
 use kedge_sbom::merge::merge;
 use kedge_sbom::quality::{Element, quality};
@@ -121,4 +121,25 @@ fn quality_counts_present_cpe_names() {
     let report = quality(&read_document(text.as_bytes()).unwrap());
     let cpe = report.more.iter().find(|element| element.name == "cpe").unwrap();
     assert_eq!((cpe.present, cpe.of), (1, 2));
+}
+
+#[test]
+fn a_cpe_beside_a_package_url_is_kept_unless_it_is_a_guess() {
+    for (tool, purl, product, is_kept) in [
+        ("acme", "pkg:github/curl/curl@1", "haxx:curl", true),
+        ("acme", "pkg:composer/roots/wordpress-core@1", "wordpress:wordpress", true),
+        ("acme", "pkg:conan/cjson@1", "davegamble:cjson", true),
+        ("acme", "pkg:npm/redis@1", "redislabs:redis", false),
+        ("acme", "pkg:deb/debian/libcurl4@1", "haxx:curl", false),
+        ("syft", "pkg:github/curl/curl@1", "haxx:curl", false),
+    ] {
+        let text = format!(
+            r#"{{"bomFormat": "CycloneDX", "specVersion": "1.6", "metadata": {{"tools": [{{"name": "{tool}"}}]}},
+            "components": [{{"type": "library", "name": "a", "purl": "{purl}",
+                "cpe": "cpe:2.3:a:{product}:1:*:*:*:*:*:*:*"}}]}}"#
+        );
+        let details = &read_document(text.as_bytes()).unwrap().sbom.packages[0].details;
+
+        assert_eq!(matches!(details, PackageDetails::Program { .. }), is_kept, "{tool} {purl}");
+    }
 }

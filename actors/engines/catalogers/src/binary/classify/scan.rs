@@ -3,6 +3,7 @@
 //! Bytes are collected into overlapping windows at fixed file offsets, so the result does not
 //! depend on the chunk sizes.
 
+use super::super::golang::set_go_release;
 use super::super::limits::{
     CLASSIFIER_OVERLAP_BYTES, CLASSIFIER_VERSION_BYTES_MAX, CLASSIFIER_WINDOW_BYTES,
 };
@@ -172,7 +173,7 @@ impl ClassifierScan {
             }
 
             if let Some(package) = search.version().and_then(|version| package(rule, version)) {
-                result.packages.push(package);
+                add(package, rule, &mut result.packages);
             } else if search.matches.contains(&Match::Marker)
                 && !result.packages.iter().any(|package| has_version_of(package, rule))
             {
@@ -184,6 +185,18 @@ impl ClassifierScan {
                 result.problems.push(Problem::degraded(PROGRAM_VERSION_UNKNOWN, place, message));
             }
         }
+    }
+}
+
+/// A rule without CPEs that names the file's main Go module only supplies that module's release.
+fn add(package: Package, rule: &Rule, packages: &mut Vec<Package>) {
+    let (kind, namespace, name) = &rule.purl;
+    let module = format!("{namespace}/{name}");
+    let main = packages.iter_mut().find(|it| kind == "golang" && it.name == module);
+
+    match main.filter(|_| rule.cpes.is_empty()) {
+        Some(main) => set_go_release(main, &package.version),
+        None => packages.push(package),
     }
 }
 

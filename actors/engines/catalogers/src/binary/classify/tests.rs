@@ -52,7 +52,7 @@ fn built_in_classifiers_are_valid_and_versioned() {
     assert_eq!(built_in().names().count(), set.names().count());
 }
 
-const DATA_DIGEST: &str = "ffb7daf655dc";
+const DATA_DIGEST: &str = "c53adaca9727";
 
 #[test]
 fn every_example_has_its_version() {

@@ -1,6 +1,6 @@
-//! Finds the toolchain version of binaries older than Go 1.18.
+//! Finds the toolchain version of binaries that are older than Go 1.18, or lack build info.
 //!
-//! Their build info points to a string header in the writable data, and that header points to the
+//! Older build info points to a string header in the writable data, and that header points to the
 //! version string. The scan must follow both pointers without buffering the whole binary. It
 //! therefore buffers only the writable data, which is small, and every string that could be the
 //! version.
@@ -10,6 +10,7 @@ use crate::binary::golang::Form;
 use crate::binary::limits::{GO_DATA_BYTES_MAX, GO_VERSION_BYTES_MAX, GO_VERSION_TEXTS_MAX};
 use crate::binary::memory::Memory;
 use memchr::memmem;
+use std::ffi::CStr;
 
 /// Prefix of a version string.
 const START: &[u8] = b"go1.";
@@ -63,6 +64,20 @@ impl LegacyToolchain {
             Err(_) => self.data(text, length).filter(|bytes| bytes.starts_with(b"devel"))?,
         };
         (length <= GO_VERSION_BYTES_MAX).then(|| String::from_utf8_lossy(bytes).into_owned())
+    }
+
+    /// Returns the version that the linker has stored for `runtime.Version`. Unlike the strings of the source
+    /// code, it ends with a zero byte.
+    pub(super) fn linked_toolchain(&self) -> Option<String> {
+        let texts = self.texts.iter().filter_map(|(_, text)| CStr::from_bytes_until_nul(text).ok());
+        let is_release = |text: &&str| {
+            let numbers = text[START.len()..].split('.');
+            numbers.map(str::parse::<u16>).all(|number| number.is_ok())
+        };
+
+        let mut versions = texts.filter_map(|text| text.to_str().ok()).filter(is_release);
+        let version = versions.next()?;
+        versions.all(|other| other == version).then(|| version.to_owned())
     }
 
     fn data(&self, offset: u64, length: usize) -> Option<&[u8]> {

@@ -91,6 +91,18 @@ fn a_later_source_can_state_a_backport() {
 }
 
 #[test]
+fn an_override_that_starts_later_keeps_a_line_that_the_vendor_has_fixed() {
+    let reported_with = |start, fixed| {
+        let later = nvd_override(ADDITION, &analysis("f5:nginx", &[(start, fixed)]));
+        let documents = [nginx_record(&[("0", "1.26.3")], &Value::Null), later];
+        reported(&documents, "f5:nginx", "1.24.0 1.26.1 1.26.2")
+    };
+
+    assert_eq!(reported_with("1.28.0", "1.28.2"), "1.26.1 1.26.2");
+    assert_eq!(reported_with("1.26.2", "1.26.3"), "1.26.2");
+}
+
+#[test]
 fn a_later_source_can_limit_the_operating_system() {
     let ranges = [("1.0", "2.0")];
     let documents = [nginx_record(&ranges, &analysis("f5:nginx windows", &ranges))];
