@@ -5,12 +5,12 @@
 # usage: daily.sh
 # env:   KEDGECTL   the program (default: a release build of this checkout)
 #        IMAGES     old images that must have findings, separated by spaces
-# needs: internet access or KEDGE_FEEDS_MIRROR; openssl, jq
+# needs: internet access or KEDGE_FEEDS_MIRROR; curl, openssl, jq
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 # shellcheck source=../benchmarks/lib.sh
 source benchmarks/lib.sh
-need openssl jq
+need curl openssl jq
 
 if [ -z "${KEDGECTL:-}" ]; then
   cargo build --release --locked --quiet -p kedgectl
@@ -27,6 +27,7 @@ echo "=== feeds"
 "$KEDGECTL" db update || failed+=('feed download')
 openssl genpkey -algorithm ed25519 -out "$work/key.pem"
 "$KEDGECTL" db publish "$work/copy" --key "$work/key.pem" --check || failed+=('feed probes')
+.ci/supported-releases.sh "$KEDGECTL" || failed+=('supported releases')
 
 # No gate is set, so a scan fails only for an error. A scan without findings has misread the image or a feed.
 for image in "${images[@]}"; do
