@@ -121,9 +121,9 @@ def print_kev(catalog: Path) -> None:
 
     kev = tomllib.loads((HERE / "census_kev.toml").read_text())
     entries = tomllib.loads(catalog.read_text())["product"]
-    cataloged = {cpe for entry in entries for cpe in entry["cpes"] + entry.get("aliases", [])}
+    cataloged = {cpe for entry in entries for cpe in entry.get("cpes", []) + entry.get("aliases", [])}
     detectable = [entry for entry in entries if entry.get("classifier") or entry.get("maven")]
-    detected = {cpe for entry in detectable for cpe in entry["cpes"] + entry.get("aliases", [])}
+    detected = {cpe for entry in detectable for cpe in entry.get("cpes", []) + entry.get("aliases", [])}
 
     missing = [name for name, cpe in kev["programs"].items() if cpe not in cataloged]
     name_only = [name for name, cpe in kev["programs"].items() if cpe in cataloged - detected]
