@@ -59,7 +59,7 @@ def verdict(package: Package, stop: Stop) -> str:
         fields = {"package": str(package), "subject": stop.subject, "cause": stop.cause}
         if all(re.fullmatch(judgment.get(key, ".*"), value) for key, value in fields.items()):
             return str(judgment["verdict"])
-    return "not judged"
+    return "unlabelled"
 
 
 def severe(stops: Stops) -> Stops:
@@ -92,7 +92,7 @@ def print_noise(results: dict[str, Stops], packages: list[Package]) -> None:
         if selected:
             print_row(title, f"{len(selected):,}", *(format_counts(selected, stops) for stops in results.values()))
 
-    for wanted in ("false", "true", "undecided", "not judged"):
+    for wanted in ("false", "true", "undecided", "unlabelled"):
         counts = [
             sum(verdict(package, stop) == wanted for package, found in stops.items() for stop in found)
             for stops in results.values()

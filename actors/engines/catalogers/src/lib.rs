@@ -161,6 +161,8 @@ pub struct CatalogResult {
     pub module_sums: Vec<ModuleSum>,
     /// Set for a wheel's SBOM: the RPMs that its libraries were copied from. The squash finds the libraries.
     pub copied_from: Vec<SourcePackage>,
+    /// Set for a wheel's `RECORD`: the paths and sizes of its largest files.
+    pub recorded_sizes: Vec<(String, u64)>,
 }
 
 pub use go_sum::ModuleSum;
@@ -531,4 +533,4 @@ pub fn version() -> String {
 }
 
 /// Incremented when a change to layer reading or to the squash changes the output.
-pub const FACTS_VERSION: u32 = 18;
+pub const FACTS_VERSION: u32 = 19;

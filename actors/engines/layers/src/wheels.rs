@@ -1,4 +1,4 @@
-//! Relates the files of installed Python distributions: metadata that a later layer has replaced, and the
+//! Relates the files of installed Python distributions: metadata that another version has replaced, and the
 //! libraries that a wheel has copied from an OS package.
 
 use crate::links::split;
@@ -11,7 +11,7 @@ use kedge_catalogers::WHEEL_SBOM_ENDING;
 use std::collections::{BTreeMap, HashMap};
 
 impl Squash<'_> {
-    /// Removes a distribution if a later layer has put another version into its directory. `COPY` replaces
+    /// Removes a distribution if another version was copied into its directory. `COPY` replaces
     /// the files, but not the old metadata, whose name contains the version.
     pub(crate) fn remove_replaced_distributions(&mut self, sightings: &mut Vec<Sighting>) {
         let mut copies: BTreeMap<(&str, &str), Vec<(usize, usize)>> = BTreeMap::new();
@@ -25,11 +25,18 @@ impl Squash<'_> {
 
         let mut is_replaced = vec![false; sightings.len()];
         for ((site, _), copies) in copies {
-            let Some(&(last_layer, last)) = copies.iter().max() else { continue };
+            // Within one layer, the last version is the one whose files are intact.
+            let is_intact = |index: usize| self.agrees_with_record(&sightings[index].path);
+            let last = copies.iter().max_by_key(|(layer, index)| (*layer, is_intact(*index)));
+            let Some(&(last_layer, last)) = last else { continue };
+
             let Package { name, version, .. } = &sightings[last].package;
             let mut earlier = copies;
             earlier.retain(|(layer, index)| {
-                *layer < last_layer && sightings[*index].package.version != *version
+                let is_overwritten =
+                    || (is_intact(*index), is_intact(last)) == (Some(false), Some(true));
+                sightings[*index].package.version != *version
+                    && (*layer < last_layer || is_overwritten())
             });
             if earlier.is_empty() || !self.has_code(site, last_layer) {
                 continue;
@@ -38,8 +45,7 @@ impl Squash<'_> {
             for (_, index) in earlier {
                 is_replaced[index] = true;
 
-                let what =
-                    format!("not listed, because a later layer installs {name} {version} here");
+                let what = format!("not listed, because {name} {version} has replaced its files");
                 let place = format!("/{}", sightings[index].path);
                 self.problems.push(Problem::info("python_metadata_replaced", place, what));
             }
@@ -47,6 +53,15 @@ impl Squash<'_> {
 
         let mut is_replaced = is_replaced.into_iter();
         sightings.retain(|_| is_replaced.next() != Some(true));
+    }
+
+    /// Returns whether a distribution's files have the sizes that it has recorded, if it has recorded any.
+    fn agrees_with_record(&self, metadata: &str) -> Option<bool> {
+        let record = self.stack.find(&format!("{}/RECORD", split(metadata).0))?;
+        let sizes = &self.stack.facts(record.place)?.found.recorded_sizes;
+
+        let size_of = |path| Some(self.stack.entry(self.stack.find(path)?.place).size);
+        (!sizes.is_empty()).then(|| sizes.iter().all(|(path, size)| size_of(path) == Some(*size)))
     }
 
     /// Returns true if a layer has more than metadata in a directory.

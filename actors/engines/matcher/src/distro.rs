@@ -296,12 +296,7 @@ pub(crate) fn choose(
     let is_derivative = !family.ids.contains(&distro.id.as_str());
     let hardened = Hardened::of(distro, &base, source);
     if is_derivative && hardened.is_none() && fetched.is_some() {
-        let message = format!(
-            "{} was checked as {}: fixes and flaws in packages that it has rebuilt are not known",
-            distro.id,
-            base.label()
-        );
-        problems.push(Problem::info(CHECKED_AS_PARENT, "", message));
+        problems.push(checked_as_parent(distro, &base));
     }
 
     // Include channels even without data: the set of lookups must not depend on their content.
@@ -327,6 +322,15 @@ pub(crate) fn choose(
         is_retired: source.is_retired(&base),
         base,
     })
+}
+
+fn checked_as_parent(distro: &Distro, parent: &Scope) -> Problem {
+    let message = format!(
+        "{} was checked as {}: fixes and flaws in packages that it has rebuilt are not known",
+        distro.id,
+        parent.label()
+    );
+    Problem::info(CHECKED_AS_PARENT, "", message)
 }
 
 /// The suffix of a backport's version starts with this mark: `8.10.1-1~bpo12+1`.

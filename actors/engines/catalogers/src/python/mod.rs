@@ -41,7 +41,7 @@ pub(crate) const CATALOGER: Cataloger = Cataloger {
     name: "python",
     about: "installed Python distributions: METADATA, PKG-INFO",
     reads: Reads::Installed,
-    version: 5,
+    version: 6,
     endings: &[
         ".dist-info/metadata",
         "pkg-info",

@@ -1,5 +1,6 @@
 //! `*.dist-info/RECORD`: the files that a distribution installs outside `site-packages`, such as
-//! `bin/ruff`, or its top-level directories after `pip install --target`.
+//! `bin/ruff`, or its top-level directories after `pip install --target`. The sizes of its
+//! files show whether another version has overwritten them.
 //!
 //! Format: packaging.python.org, "Recording installed projects".
 
@@ -10,6 +11,9 @@ use kedge_artifact::package::PackageKind;
 use std::collections::BTreeSet;
 
 pub(super) const ENDING: &str = ".dist-info/RECORD";
+
+/// The largest files are the most likely to differ between two versions.
+const SIZES_MAX: usize = 8;
 
 pub(super) fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
     // Paths are relative to the parent of the `dist-info` directory.
@@ -28,7 +32,8 @@ pub(super) fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
     });
     let outside: BTreeSet<&str> = outside.collect();
 
-    let mut found = CatalogResult::default();
+    let recorded_sizes = largest_files(directory, &content);
+    let mut found = CatalogResult { recorded_sizes, ..CatalogResult::default() };
     let mut files = Vec::new();
     let mut left = OWNED_BYTES_MAX;
     for path in outside.into_iter().filter_map(|path| joined(directory, path)) {
@@ -49,4 +54,20 @@ pub(super) fn catalog(file: CatalogerInput<'_>) -> CatalogResult {
         });
     }
     found
+}
+
+fn largest_files(directory: &str, content: &str) -> Vec<(String, u64)> {
+    let rows = content.lines().filter_map(|line| {
+        let mut fields = line.rsplitn(3, ',');
+        let size: u64 = fields.next()?.parse().ok()?;
+        Some((size, fields.nth(1)?))
+    });
+
+    // Each version has its own metadata, and its own names for bundled libraries.
+    let is_shared = |path: &str| !path.contains(".dist-info/") && !path.contains(".libs/");
+    let mut rows: Vec<_> = rows.filter(|(_, path)| is_shared(path)).collect();
+    rows.sort_unstable();
+
+    let largest = rows.into_iter().rev().take(SIZES_MAX);
+    largest.filter_map(|(size, path)| Some((joined(directory, path)?, size))).collect()
 }

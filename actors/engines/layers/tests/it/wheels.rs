@@ -60,3 +60,24 @@ fn only_the_library_in_the_wheel_gets_the_build_that_its_sbom_names() {
     assert_eq!(builds, ["1.15.1-55.el7_9 1 /lib/tool.libs/libkrb5-fcafa220.so.3.3"]);
     assert_eq!(packages.len(), 4);
 }
+
+#[test]
+fn within_one_layer_the_version_whose_files_are_intact_replaces_the_other() {
+    for (content, expected) in [("a", "1"), ("bb", "2"), ("ccc", "1 2")] {
+        let mut layer = tar();
+        layer.file("lib/tool/__init__.py", content);
+        for version in ["1", "2"] {
+            let directory = format!("lib/tool-{version}.dist-info");
+            layer.file(
+                &format!("{directory}/METADATA"),
+                format!("Name: tool\nVersion: {version}\n"),
+            );
+            layer.file(
+                &format!("{directory}/RECORD"),
+                format!("tool/__init__.py,sha256=x,{version}\n"),
+            );
+        }
+
+        assert_eq!(names(&squashed(&[&layer])).join(" ").replace("python tool ", ""), expected);
+    }
+}
